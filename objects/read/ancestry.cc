@@ -125,9 +125,10 @@ absl::StatusOr<bool> IsReachedFrom(CommitTable& commits, uint32_t target, Places
 }
 
 // Returns common ancestors in the order in which they are met. No commit between a tip and a best
-// ancestor is below a common one, so all the best are among them.
-absl::StatusOr<Places> FindCommon(CommitTable& commits, uint32_t one, uint32_t other,
-                                  MarkSpread::Order order) {
+// ancestor is below a common one, so all the best are among them. Without the attribute, GCC stops
+// inlining the steps of this loop once its unit has grown, which costs a tenth of the time.
+[[gnu::flatten]] absl::StatusOr<Places> FindCommon(CommitTable& commits, uint32_t one,
+                                                   uint32_t other, MarkSpread::Order order) {
   using enum MarkSpread::Mark;
   MarkSpread spread(&commits, order);
   REPOTXN_RETURN_IF_ERROR(spread.Add(one, kOfOne));
