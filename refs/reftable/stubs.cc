@@ -1,7 +1,5 @@
 #include "refs/reftable/stubs.h"
 
-#include <string>
-
 #include "absl/strings/ascii.h"
 #include "refs/loose_refs.h"
 #include "refs/reftable/stack.h"

@@ -1,7 +1,6 @@
 #include "services/restore/restore_target.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 #include <vector>
 
