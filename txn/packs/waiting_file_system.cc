@@ -96,8 +96,9 @@ absl::StatusOr<storage::FileInfo> WaitingFileSystem::Stat(const StorePath& path)
 }
 
 bool WaitingFileSystem::LooksUnchanged(const StorePath& path, const storage::FileInfo& seen) {
-  return FindFile(path) ? FileSystem::LooksUnchanged(path, seen)
-                        : disk_->LooksUnchanged(path, seen);
+  if (!FindFile(path)) return disk_->LooksUnchanged(path, seen);
+  const absl::StatusOr<storage::FileInfo> now = Stat(path);
+  return now.ok() && now->LooksLike(seen);
 }
 
 WaitingFileSystem::Entries WaitingFileSystem::List(const StorePath& path) {
