@@ -125,8 +125,8 @@ absl::StatusOr<bool> IsReachedFrom(CommitTable& commits, uint32_t target, Places
 }
 
 // Returns common ancestors in the order in which they are met. No commit between a tip and a best
-// ancestor is below a common one, so all the best are among them. Without the attribute, GCC stops
-// inlining the steps of this loop once its unit has grown, which costs a tenth of the time.
+// ancestor is below a common one, so all the best are among them.
+// It is flattened because GCC may not inline the steps of its loop in a large unity build.
 [[gnu::flatten]] absl::StatusOr<Places> FindCommon(CommitTable& commits, uint32_t one,
                                                    uint32_t other, MarkSpread::Order order) {
   using enum MarkSpread::Mark;
