@@ -85,19 +85,13 @@ std::optional<ClosedRepository> RepositoryState::AsClosed() const {
 
 absl::Status RepositoryState::EnsureImage() {
   REPOTXN_RETURN_IF_ERROR(CheckReadable());
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (versions_.disk() != nullptr) return absl::OkStatus();
-  }
+  if (Lock(&versions_)->disk() != nullptr) return absl::OkStatus();
   const storage::MutexLock latch(&latch_);
   return LoadImage();
 }
 
 absl::Status RepositoryState::LoadImage() {
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (versions_.disk() != nullptr) return absl::OkStatus();
-  }
+  if (Lock(&versions_)->disk() != nullptr) return absl::OkStatus();
   return ReloadImage();
 }
 
