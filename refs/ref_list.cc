@@ -1,6 +1,7 @@
 #include "refs/ref_list.h"
 
 #include <algorithm>
+#include <boost/algorithm/hex.hpp>
 #include <iterator>
 
 #include "absl/strings/match.h"
@@ -16,9 +17,14 @@ bool IsNamedBefore(const RefList::Override& a, const RefList::Override& b) {
 bool VisitOverride(const RefList::Override& ref,
                    absl::FunctionRef<bool(const RefList::Ref&)> visit) {
   if (ref.value.is_absent()) return true;
-  const std::string hex = ref.value.is_object() ? ref.value.oid().ToHex() : "";
-  const std::string peeled = ref.value.peeled().empty() ? "" : ref.value.peeled().ToHex();
-  return visit({ref.name, hex, peeled, ref.target});
+  // A string for each id would cost more than the rest of the visit.
+  char hex[64], peeled[64];
+  const auto write = [](const ObjectId& oid, char* out) {
+    boost::algorithm::hex_lower(oid.bytes().begin(), oid.bytes().end(), out);
+    return absl::string_view(out, 2 * oid.bytes().size());
+  };
+  return visit(
+      {ref.name, write(ref.value.oid(), hex), write(ref.value.peeled(), peeled), ref.target});
 }
 
 }  // namespace
@@ -36,6 +42,7 @@ std::vector<std::string> DisjointPrefixes(std::vector<std::string> prefixes) {
 
 void RefList::Apply(std::vector<Override> newer) {
   REPOTXN_DCHECK(std::is_sorted(newer.begin(), newer.end(), IsNamedBefore));
+  if (overrides_.empty()) overrides_.swap(newer);
   if (newer.empty()) return;
   std::vector<Override> merged;
   merged.reserve(newer.size() + overrides_.size());
