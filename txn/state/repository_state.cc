@@ -27,6 +27,8 @@ namespace {
 
 // Reading a larger file for each snapshot would cost more than starting Git, so its size has to do.
 constexpr int64_t kQuickRefFileBytesMax = 1 << 20;
+// Every listing copies the refs that are not written yet, so more than these do not wait for packs.
+constexpr size_t kRefsBehindPacksMax = 1024;
 
 absl::StatusOr<FileState> ReadFileOnDisk(storage::FileSystem& fs, const storage::StorePath& directory, absl::string_view path,
                                          storage::FileInfo* seen = nullptr) {
@@ -91,8 +93,7 @@ absl::Status RepositoryState::EnsureImage() {
 }
 
 absl::Status RepositoryState::LoadImage() {
-  if (Lock(&versions_)->disk() != nullptr) return absl::OkStatus();
-  return ReloadImage();
+  return disk_refs() != nullptr ? absl::OkStatus() : ReloadImage();
 }
 
 absl::Status RepositoryState::ReloadImage() {
@@ -675,8 +676,9 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
 
 bool RepositoryState::ShouldPostponeBatch(absl::Duration now, bool lacks_packs) const {
   const storage::MutexLock lock(&mutex_);
+  const size_t dirty = versions_.refs().dirty().size();
   return set_aside_.fault().ok() && !versions_.has_unfinished_batch() && versions_.has_only_dirty_refs() &&
-         (lacks_packs || (pacing_.IsDelayed(now) && BatchPacing::AreFew(versions_.refs().dirty().size(), versions_.disk()->bulk_size())));
+         ((lacks_packs && dirty <= kRefsBehindPacksMax) || (pacing_.IsDelayed(now) && BatchPacing::AreFew(dirty, versions_.disk()->bulk_size())));
 }
 
 void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {

@@ -1,7 +1,6 @@
 #include "txn/state/snapshot_registry.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 
 #include "absl/container/inlined_vector.h"

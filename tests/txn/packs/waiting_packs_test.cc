@@ -195,6 +195,22 @@ TEST_P(WaitingPacksTest, RefsWaitWithTheirPacksUntilTheRepositoryIsIdle) {
   EXPECT_EQ(store().Metrics().materialized_lsn, store().Metrics().committed_lsn);
 }
 
+TEST_P(WaitingPacksTest, ManyRefsDoNotWaitWithTheirPacks) {
+  const ObjectId tip = Commit("first");
+  const auto add_branches = [&](Txn& t) -> absl::Status {
+    for (int n = 0; n < 1100; ++n) {
+      REPOTXN_RETURN_IF_ERROR(t.UpdateRef(id_, {.name = Ref(absl::StrCat("refs/heads/", n)),
+                                                .value = refs::RefValue::Object(tip)}));
+    }
+    return absl::OkStatus();
+  };
+  ASSERT_OK(store().Run({}, add_branches).status);
+  ASSERT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(Waiting(), 0);
+  EXPECT_EQ(store().Metrics().materialized_lsn, store().Metrics().committed_lsn);
+  EXPECT_EQ(world_.Fsck(id_), "");
+}
+
 TEST_P(WaitingPacksTest, AMergeDoesNotPutOffTheWriting) {
   Commit("one");
   const ObjectId tip = Commit("two");
