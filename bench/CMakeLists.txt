@@ -46,13 +46,11 @@ foreach(source ${benchmarks})
   add_dependencies(benchmarks ${name})
 endforeach()
 
-foreach(name clone cluster connections fetch git_push growth push stores)
+foreach(name cluster git_push growth stores)
   target_link_libraries(${name}_bench PRIVATE repotxn_bench_servers)
 endforeach()
 target_link_libraries(growth_bench PRIVATE nlohmann_json::nlohmann_json absl::str_format)
-target_link_libraries(reftable_bench PRIVATE repotxn_protocol absl::str_format)
 add_dependencies(growth_bench repotxnd)
-add_dependencies(connections_bench repotxnd)
 
 # The peer links no part of repotxn, so that it can have a newer libgit2.
 set(REPOTXN_CURRENT_LIBGIT2 "" CACHE PATH "The prefix of the libgit2 to compare with; empty for the system's")

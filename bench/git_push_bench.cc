@@ -3,7 +3,7 @@
 //
 // Stock Git on both ends of the peer, and as the client of ours: each push is a `git push` of one
 // new commit to a branch of its own, with all that the client does. Most of the time is the
-// client's; what the server alone does is asked by push_bench. Both servers sync what they write
+// client's; what the server alone does is asked by busy_bench.py. Both servers sync what they write
 // (git_server.h). At the end both must show the same refs.
 #include <algorithm>
 #include <atomic>
@@ -45,10 +45,9 @@ class GitPushBench final : public Program {
   absl::StatusOr<std::vector<Question>> Prepare() override {
     REPOTXN_RETURN_IF_ERROR(MakeClient(client_, 2 * PushesOfRound(kManyClients) * options().rounds));
     REPOTXN_ASSIGN_OR_RETURN(ours_.server, StartOurServer(Directory("store")));
-    REPOTXN_ASSIGN_OR_RETURN(stock_.server,
-                             StartStockServer(Directory("stock"), StockKind::kRealClients));
+    REPOTXN_ASSIGN_OR_RETURN(stock_.server, StartStockServer(Directory("stock")));
     REPOTXN_ASSIGN_OR_RETURN(keeping_packs_.server,
-                             StartStockServer(Directory("packs"), StockKind::kRealClients, /*keeps_packs=*/true));
+                             StartStockServer(Directory("packs"), /*keeps_packs=*/true));
     for (Side* const side : {&ours_, &stock_, &keeping_packs_}) {
       REPOTXN_RETURN_IF_ERROR(side->server->Create(kRepository));
       REPOTXN_RETURN_IF_ERROR(Push(*side, "+refs/heads/main"));

@@ -10,8 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "bench/support/disk.h"
 #include "bench/support/git_peer.h"
-#include "bench/support/http_client.h"
-#include "bench/support/prepared_push.h"
 #include "server/daemon/http/http_server.h"
 #include "server/daemon/server.h"
 #include "storage/status_macros.h"
@@ -34,10 +32,6 @@ class OurServer final : public GitServer {
                ? absl::OkStatus()
                : absl::InternalError("the server's URL has no port");
   }
-  absl::Status Create(absl::string_view name) override {
-    const PreparedPush first = FirstPush();
-    return JudgePush(PostToGit(port_, PathOf(name), "git-receive-pack", first.body), first);
-  }
   int port() const override { return port_; }
   absl::Status Stop() override { return server_->Stop(); }
   std::string Directory(absl::string_view name) const override {
@@ -52,8 +46,7 @@ class OurServer final : public GitServer {
 
 class StockServer final : public GitServer {
  public:
-  StockServer(std::string root, StockKind kind, bool keeps_packs)
-      : root_(std::move(root)), kind_(kind), keeps_packs_(keeps_packs) {}
+  StockServer(std::string root, bool keeps_packs) : root_(std::move(root)), keeps_packs_(keeps_packs) {}
 
   absl::Status Start() {
     const auto serve = [this](const daemon::HttpRequest& request, const daemon::BodyReader& body,
@@ -64,9 +57,7 @@ class StockServer final : public GitServer {
   absl::Status Create(absl::string_view name) override {
     const std::string directory = Directory(name);
     std::filesystem::create_directories(directory);
-    REPOTXN_RETURN_IF_ERROR(RunGit({"init", "-q", "--bare", "-b", "main", directory}).status());
-    const PreparedPush first = FirstPush();
-    return JudgePush(RunGit({"receive-pack", "--stateless-rpc", directory}, first.body), first);
+    return RunGit({"init", "-q", "--bare", "-b", "main", directory}).status();
   }
   // Every request reads all refs, so Git would slow down as loose ones pile up.
   absl::Status Maintain() override {
@@ -89,14 +80,7 @@ class StockServer final : public GitServer {
              daemon::ResponseWriter& out) const {
     const absl::StatusOr<std::string> input = ReadAll(body);
     if (!input.ok()) return out.Reply(400, "text/plain", input.status().ToString());
-    if (kind_ == StockKind::kRealClients) return AnswerByBackend(request, *input, out);
-    const size_t slash = request.path.rfind('/');
-    const std::string service = request.path.substr(slash + 1);
-    const auto answer = RunGit(
-        Settings({service.substr(4), "--stateless-rpc", root_ + request.path.substr(0, slash)}),
-        *input);
-    if (!answer.ok()) return out.Reply(500, "text/plain", answer.status().ToString());
-    out.Reply(200, absl::StrCat("application/x-", service, "-result"), *answer);
+    AnswerByBackend(request, *input, out);
   }
   // As a web server runs a CGI program.
   void AnswerByBackend(const daemon::HttpRequest& request, const std::string& input,
@@ -138,7 +122,6 @@ class StockServer final : public GitServer {
   }
 
   const std::string root_;
-  const StockKind kind_;
   const bool keeps_packs_;
   std::unique_ptr<daemon::HttpServer> server_;
 };
@@ -161,9 +144,8 @@ std::string GitServer::UrlOf(absl::string_view name) const {
 absl::StatusOr<std::unique_ptr<GitServer>> StartOurServer(const std::string& root) {
   return Started(std::make_unique<OurServer>(root));
 }
-absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root,
-                                                            StockKind kind, bool keeps_packs) {
-  return Started(std::make_unique<StockServer>(root, kind, keeps_packs));
+absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root, bool keeps_packs) {
+  return Started(std::make_unique<StockServer>(root, keeps_packs));
 }
 
 }  // namespace repotxn::bench

@@ -1,10 +1,8 @@
 // Git servers for both sides of a comparison: repotxnd's, and stock Git behind the same HTTP code.
 //
 // What is compared is then what takes the push or gives the objects, not who reads HTTP faster.
-// Stock Git answers in one of two ways. Prepared requests go straight to one `git receive-pack` or
-// `git upload-pack --stateless-rpc`: the least that a server of Git's can be. Real clients need
-// more, and talk to `git http-backend`, as behind any web server. Everything that it writes is
-// synced (core.fsync=all, in batches), and its automatic housekeeping is off.
+// Stock Git answers through `git http-backend`, as behind any web server. Everything that it writes
+// is synced (core.fsync=all, in batches), and its automatic housekeeping is off.
 //
 // Thread-safe but for Start and Stop.
 #ifndef REPOTXN_BENCH_GIT_SERVER_H_
@@ -22,8 +20,8 @@ namespace repotxn::bench {
 class GitServer {
  public:
   virtual ~GitServer() = default;
-  // Makes repository "/bench/<name>.git" with the commit of FirstPush() as main.
-  virtual absl::Status Create(absl::string_view name) = 0;
+  // Lets clients push to "/bench/<name>.git". repotxnd creates it at the first push.
+  virtual absl::Status Create(absl::string_view /*name*/) { return absl::OkStatus(); }
   // Does an operator's scheduled housekeeping between measurements. repotxnd needs none, because
   // it has its own in the background.
   virtual absl::Status Maintain() { return absl::OkStatus(); }
@@ -40,11 +38,9 @@ class GitServer {
 // The server of repotxnd, in this process, with the store at `root`.
 absl::StatusOr<std::unique_ptr<GitServer>> StartOurServer(const std::string& root);
 
-enum class StockKind { kPreparedRequests, kRealClients };
 // Stock Git with the repositories below `root`. With `keeps_packs` it stores each push as a pack
 // (receive.unpackLimit=1) instead of as loose objects.
-absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root,
-                                                            StockKind kind, bool keeps_packs = false);
+absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root, bool keeps_packs = false);
 
 }  // namespace repotxn::bench
 

@@ -1,10 +1,8 @@
 #include "bench/support/many_refs.h"
 
-#include <algorithm>
 #include <filesystem>
 #include <fstream>
 
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "bench/support/bench_store.h"
 #include "storage/status_macros.h"
@@ -37,33 +35,6 @@ absl::Status MakePacked(const History& history, const std::string& directory, in
   }
   out.flush();
   return out ? absl::OkStatus() : absl::UnknownError("cannot write packed-refs");
-}
-
-absl::Status MakeLoose(const History& history, const std::string& directory, int64_t refs) {
-  REPOTXN_RETURN_IF_ERROR(MakeRepository(history, directory));
-  for (int64_t n = 0; n < refs; ++n) {
-    const std::string path = absl::StrCat(directory, "/", RefAt(n));
-    if (n % kRefsADirectory == 0) fs::create_directories(fs::path(path).parent_path());
-    std::ofstream out(path);
-    out << ValueAt(history, n).ToHex() << '\n';
-    out.flush();
-    if (!out) return absl::UnknownError("cannot write " + path);
-  }
-  return absl::OkStatus();
-}
-
-absl::StatusOr<int64_t> CountRefs(const std::string& directory) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string listed,
-                           RunGit({"--git-dir=" + directory, "for-each-ref", "--format=;"}));
-  return std::count(listed.begin(), listed.end(), ';');
-}
-
-int64_t LooseRefs(const std::string& directory) {
-  int64_t files = 0;
-  for (const auto& entry : fs::recursive_directory_iterator(directory + "/refs")) {
-    files += entry.is_regular_file() ? 1 : 0;
-  }
-  return files;
 }
 
 absl::StatusOr<Adopted> Adopt(const std::string& root, const txn::StoreOptions& options,

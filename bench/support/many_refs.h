@@ -22,14 +22,8 @@ std::string RefAt(int64_t number);
 // The directory that it is in, with a slash at the end.
 std::string DirectoryOfRef(int64_t number);
 
-// Make a bare repository with the objects of the history and refs 0 to `refs` - 1: all in
-// packed-refs, or a file each.
+// Makes a bare repository with the objects of the history and refs 0 to `refs` - 1 in packed-refs.
 absl::Status MakePacked(const History& history, const std::string& directory, int64_t refs);
-absl::Status MakeLoose(const History& history, const std::string& directory, int64_t refs);
-
-// As stock Git finds them, and the files below refs/: none when all refs are packed.
-absl::StatusOr<int64_t> CountRefs(const std::string& directory);
-int64_t LooseRefs(const std::string& directory);
 
 // A store with one repository that stock Git has made.
 struct Adopted {

@@ -2,8 +2,7 @@
 // minute on end?
 //
 // Not a burst: the background writes the repository meanwhile, the clock stops only when all of it
-// is there, and how far it was behind and what it kept in memory is told (committers.h). Two
-// programs ask it, each in a few minutes: own refs again and again, and a new ref every time. Each
+// is there, and how far it was behind and what it kept in memory is told (committers.h). It
 // measures blocking and asynchronous commits.
 #ifndef REPOTXN_BENCH_STEADY_GROUP_H_
 #define REPOTXN_BENCH_STEADY_GROUP_H_
