@@ -28,11 +28,13 @@ std::vector<NamedSetup> SetupsFor(HostCall call) {
     case HostCall::kAncestry:
     case HostCall::kMergeBase:
     case HostCall::kFileHistory:
+    case HostCall::kConflict:
       return {{Libgit2Setup::kKeptOpen, "open", "kept open"}};
     case HostCall::kCommit:
     case HostCall::kMerge:
+    case HostCall::kRebase:
       return {{Libgit2Setup::kLoose, "setup:loose", "loose objects"},
-              {Libgit2Setup::kPack, "setup:pack", "one pack a commit"}};
+              {Libgit2Setup::kPack, "setup:pack", "one pack a request"}};
     case HostCall::kCreate:
       return {{Libgit2Setup::kFsync, "setup:fsync", "then fsync"},
               {Libgit2Setup::kSyncfs, "setup:syncfs", "then syncfs"}};
@@ -50,6 +52,18 @@ class Libgit2Bench final : public Program {
     REPOTXN_ASSIGN_OR_RETURN(version_, Libgit2PeerVersion());
     REPOTXN_ASSIGN_OR_RETURN(const History history, MakeHistory(Directory("history.git"), 64));
     for (const HostRow& row : SyntheticRows(history, options().quick)) Add(row);
+    REPOTXN_ASSIGN_OR_RETURN(const History wide,
+                             MakeHistoryOfFiles(Directory("wide.git"), 20'000, 16));
+    Add({"ListTree",
+         "list 20,000 entries",
+         wide,
+         {.call = HostCall::kListTree, .requests = {{"", "files"}}}});
+    REPOTXN_ASSIGN_OR_RETURN(const History large,
+                             MakeHistoryOfFiles(Directory("large.git"), 1, 100'000'000));
+    Add({"ReadLargeFile",
+         "read a file of 100 MB",
+         large,
+         {.call = HostCall::kReadFile, .requests = {{"", "files/0"}}}});
     const std::vector<std::string>& sources = options().operands;
     if (sources.empty())
       std::cerr << "reads of objects and merges are skipped: name a GIT-DIR[@REV]\n";

@@ -1,5 +1,6 @@
 // The Go side of go_bench.cc. Each goroutine sets its own branch of bench/r0 to one commit after
-// another, and the program prints the number of commits and the nanoseconds that they took.
+// another, and the program prints the number of commits and the nanoseconds that they took. With -list it
+// lists the directory "files" of a commit instead.
 package main
 
 import (
@@ -19,6 +20,7 @@ var (
 	goroutines = flag.Int("goroutines", 64, "number of committers")
 	duration   = flag.Duration("duration", time.Second, "length of the measurement")
 	cancelable = flag.Bool("cancelable", false, "use a context that can be cancelled")
+	list       = flag.Bool("list", false, "list a directory again and again")
 )
 
 func check(err error) {
@@ -55,6 +57,20 @@ func load(ctx context.Context, store *repotxn.Store, id repotxn.ID, length time.
 	return done.Load()
 }
 
+// listings returns the number of times that it listed the directory.
+func listings(ctx context.Context, store *repotxn.Store, id repotxn.ID, length time.Duration) (done int64) {
+	for end := time.Now().Add(length); time.Now().Before(end); done++ {
+		check(store.View(ctx, func(tx *repotxn.Tx) error {
+			tree, err := tx.Repository(id).Resolve(flag.Arg(0) + ":files")
+			if err == nil {
+				_, err = tx.Repository(id).ReadTree(tree)
+			}
+			return err
+		}))
+	}
+	return done
+}
+
 func main() {
 	flag.Parse()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -66,12 +82,16 @@ func main() {
 	check(err)
 	listed, err := store.Repositories(ctx, "bench/r0", "", 1)
 	check(err)
-	if len(listed) == 0 || flag.NArg() < 2 {
-		log.Fatal("expected the repository bench/r0 and at least two of its commits")
+	if len(listed) == 0 || flag.NArg() == 0 {
+		log.Fatal("expected the repository bench/r0 and some of its commits")
 	}
-	load(ctx, store, listed[0].ID, 100*time.Millisecond)
+	run := load
+	if *list {
+		run = listings
+	}
+	run(ctx, store, listed[0].ID, 100*time.Millisecond)
 	start := time.Now()
-	done := load(ctx, store, listed[0].ID, *duration)
+	done := run(ctx, store, listed[0].ID, *duration)
 	// The C++ side stops its clock after a checkpoint, which closing includes.
 	check(store.Close())
 	fmt.Println(done, time.Since(start).Nanoseconds())

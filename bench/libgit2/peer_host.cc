@@ -33,11 +33,16 @@ bool IsFound(int code) {
 }
 
 struct FreeHandle {
+  void operator()(git_annotated_commit* commit) const { git_annotated_commit_free(commit); }
   void operator()(git_blob* blob) const { git_blob_free(blob); }
   void operator()(git_commit* commit) const { git_commit_free(commit); }
   void operator()(git_index* index) const { git_index_free(index); }
+  void operator()(git_index_conflict_iterator* conflicts) const {
+    git_index_conflict_iterator_free(conflicts);
+  }
   void operator()(git_odb* odb) const { git_odb_free(odb); }
   void operator()(git_packbuilder* builder) const { git_packbuilder_free(builder); }
+  void operator()(git_rebase* rebase) const { git_rebase_free(rebase); }
   void operator()(git_reference* ref) const { git_reference_free(ref); }
   void operator()(git_reference_iterator* refs) const { git_reference_iterator_free(refs); }
   void operator()(git_repository* git) const { git_repository_free(git); }
@@ -119,11 +124,16 @@ void UseWriterBackends(git_repository* git, Libgit2Setup setup) {
   Must(git_repository_set_odb(git, odb.get()));
 }
 
-// Only the objects along `path` are new. git_mempack_dump() would pack the commit's whole tree.
-void WritePackOfCommit(git_repository* git, const git_oid& commit, const git_oid& tree,
-                       std::filesystem::path path) {
-  std::vector<git_oid> ids = {commit, tree};
-  for (; !path.empty(); path = path.parent_path()) ids.push_back(IdAtPath(git, &tree, path));
+// Only the objects along the path are new. git_mempack_dump() would pack the commit's whole tree.
+void WritePackOfCommits(git_repository* git, const std::vector<git_oid>& commits,
+                        const std::filesystem::path& changed_path) {
+  std::vector<git_oid> ids = commits;
+  for (const git_oid& commit : commits) {
+    const git_oid tree = *git_commit_tree_id(Own(git_commit_lookup, git, &commit).get());
+    ids.push_back(tree);
+    for (auto path = changed_path; !path.empty(); path = path.parent_path())
+      ids.push_back(IdAtPath(git, &tree, path));
+  }
   const auto builder = Own(git_packbuilder_new, git);
   for (const git_oid& id : ids) Must(git_packbuilder_insert(builder.get(), &id, nullptr));
   Must(git_packbuilder_write(builder.get(), nullptr, 0, nullptr, nullptr));
@@ -155,6 +165,36 @@ void ServeFile(git_repository* git, const git_oid& at, const std::string& path,
   const auto blob = Own(git_blob_lookup, git, &id);
   const auto* content = static_cast<const char*>(git_blob_rawcontent(blob.get()));
   UseContent({content, git_blob_rawsize(blob.get())}, answer);
+}
+
+void ServeTree(git_repository* git, const git_oid& at, const std::string& path,
+               AnswerDigest* answer) {
+  const auto commit = Own(git_commit_lookup, git, &at);
+  const git_oid id = IdAtPath(git, git_commit_tree_id(commit.get()), path);
+  const auto tree = Own(git_tree_lookup, git, &id);
+  for (size_t n = 0; n < git_tree_entrycount(tree.get()); ++n) {
+    const git_tree_entry* entry = git_tree_entry_byindex(tree.get(), n);
+    const char* name = git_tree_entry_name(entry);
+    if (answer) answer->Add(name).Add(BytesOf(*git_tree_entry_id(entry)));
+  }
+}
+
+Handle<git_index> MergeIntoIndex(git_repository* git, const git_oid& ours, const git_oid& theirs) {
+  git_merge_options options;
+  Must(git_merge_options_init(&options, GIT_MERGE_OPTIONS_VERSION));
+  options.flags |= GIT_MERGE_SKIP_REUC;
+  return Own(git_merge_commits, git, Own(git_commit_lookup, git, &ours).get(),
+             Own(git_commit_lookup, git, &theirs).get(), &options);
+}
+
+void ServeConflicts(git_repository* git, const git_oid& ours, const git_oid& theirs,
+                    AnswerDigest* answer) {
+  const auto index = MergeIntoIndex(git, ours, theirs);
+  const auto conflicts = Own(git_index_conflict_iterator_new, index.get());
+  const git_index_entry *base = nullptr, *our = nullptr, *their = nullptr;
+  while (git_index_conflict_next(&base, &our, &their, conflicts.get()) == 0) {
+    if (answer) answer->Add(our->path);
+  }
 }
 
 void ServeLog(git_repository* git, git_oid at, AnswerDigest* answer) {
@@ -292,12 +332,14 @@ class Libgit2Host final : public Host {
     Must(request.commit.empty() ? git_reference_name_to_id(&at, git, kMainBranch)
                                 : git_oid_fromstr(&at, request.commit.c_str()));
     if (workload_.call == HostCall::kReadFile) return ServeFile(git, at, request.name, answer);
+    if (workload_.call == HostCall::kListTree) return ServeTree(git, at, request.name, answer);
     if (workload_.call == HostCall::kLog) return ServeLog(git, at, answer);
     if (workload_.call == HostCall::kFileChanges)
       return ServeFileChanges(git, at, request.name, answer);
     if (workload_.call == HostCall::kFileHistory)
       return ServeFileHistory(git, at, request.name, answer);
     const git_oid ancestor = ParseId(request.name);
+    if (workload_.call == HostCall::kConflict) return ServeConflicts(git, at, ancestor, answer);
     if (workload_.call == HostCall::kMergeBase) {
       git_oid base;
       Must(git_merge_base(&base, git, &at, &ancestor));
@@ -317,6 +359,8 @@ class Libgit2Host final : public Host {
       tip = ParseId(request.commit);
     } else if (workload_.call == HostCall::kMerge) {
       tip = Merge(git, ParseId(request.commit), ParseId(request.name), number);
+    } else if (workload_.call == HostCall::kRebase) {
+      tip = Rebase(git, ParseId(request.commit), ParseId(request.name), number);
     } else {
       if (IsFound(git_reference_name_to_id(&old, git, branch.c_str()))) parent = &old;
       tip = ChangeFile(git, parent, request.name, NewFileContent(thread, number), number);
@@ -342,14 +386,31 @@ class Libgit2Host final : public Host {
 
   git_oid Merge(git_repository* git, const git_oid& ours, const git_oid& theirs,
                 int64_t number) const {
-    git_merge_options options;
-    Must(git_merge_options_init(&options, GIT_MERGE_OPTIONS_VERSION));
-    options.flags |= GIT_MERGE_SKIP_REUC | GIT_MERGE_FAIL_ON_CONFLICT;
-    const auto index = Own(git_merge_commits, git, Own(git_commit_lookup, git, &ours).get(),
-                           Own(git_commit_lookup, git, &theirs).get(), &options);
+    const auto index = MergeIntoIndex(git, ours, theirs);
     git_oid tree;
     Must(git_index_write_tree_to(&tree, index.get(), git));
     return WriteCommit(git, tree, {&ours, &theirs}, kMergedFile, number);
+  }
+
+  git_oid Rebase(git_repository* git, const git_oid& onto, const git_oid& head,
+                 int64_t number) const {
+    git_rebase_options options;
+    Must(git_rebase_options_init(&options, GIT_REBASE_OPTIONS_VERSION));
+    options.inmemory = 1;
+    options.merge_options.flags |= GIT_MERGE_SKIP_REUC;
+    const auto rebase =
+        Own(git_rebase_init, git, Own(git_annotated_commit_lookup, git, &head).get(),
+            Own(git_annotated_commit_lookup, git, &onto).get(), nullptr, &options);
+    const auto committer =
+        Own(git_signature_new, kAuthorName, kAuthorEmail, kFirstCommitTime + number, 0);
+    std::vector<git_oid> commits(git_rebase_operation_entrycount(rebase.get()));
+    for (git_oid& commit : commits) {
+      git_rebase_operation* step = nullptr;
+      Must(git_rebase_next(&step, rebase.get()));
+      Must(git_rebase_commit(&commit, rebase.get(), nullptr, committer.get(), nullptr, nullptr));
+    }
+    if (setup_ == Libgit2Setup::kPack) WritePackOfCommits(git, commits, kMergedFile);
+    return commits.back();
   }
 
   git_oid WriteCommit(git_repository* git, const git_oid& tree, std::vector<const git_oid*> parents,
@@ -359,7 +420,7 @@ class Libgit2Host final : public Host {
     git_oid commit;
     Must(git_commit_create_from_ids(&commit, git, nullptr, author.get(), author.get(), nullptr,
                                     kCommitMessage, &tree, parents.size(), parents.data()));
-    if (setup_ == Libgit2Setup::kPack) WritePackOfCommit(git, commit, tree, changed_path);
+    if (setup_ == Libgit2Setup::kPack) WritePackOfCommits(git, {commit}, changed_path);
     return commit;
   }
 

@@ -108,16 +108,19 @@ absl::Status AddReverseIndexes(const std::string& repository) {
 }
 
 // The history's own merges would write no new trees, and libgit2 may resolve them differently.
-// Instead, half of these commits change the first line of one file, and half change its last.
+// Instead, half of these commits change the first line of one file, and half change its last. A
+// line of further commits, which also change the last, is for rebases.
 absl::Status PrepareMerges(RealHistory& history) {
   constexpr size_t kEachSide = 128;
   std::string stream;
-  for (size_t n = 0; n <= 2 * kEachSide; ++n) {
+  for (size_t n = 0; n <= 2 * kEachSide + kRebasedCommits; ++n) {
+    const size_t parent = n > 2 * kEachSide + 1 ? n : 1;
     const std::string text = absl::StrCat(n <= kEachSide ? n : 0, "\n", NewFileContent(0, 0),
                                           n > kEachSide ? n : 0, "\n");
     absl::StrAppend(&stream, "commit refs/heads/topic\nmark :", n + 1,
                     "\ncommitter A <a@example.org> ", kFirstCommitTime - (n == 0 ? 2 : 1),
-                    " +0000\ndata 0\nfrom ", n == 0 ? kMainBranch : ":1", "\n");
+                    " +0000\ndata 2\nm\nfrom ", n == 0 ? kMainBranch : absl::StrCat(":", parent),
+                    "\n");
     absl::StrAppend(&stream, "M 644 inline ", kMergedFile, "\ndata ", text.size(), "\n", text,
                     "\n\nget-mark :", n + 1, "\n");
   }
@@ -129,6 +132,10 @@ absl::Status PrepareMerges(RealHistory& history) {
   for (size_t n = 0; n < kEachSide * kEachSide; ++n) {
     history.merges.push_back(
         {ids[1 + n % kEachSide], ids[1 + kEachSide + (n + n / kEachSide) % kEachSide]});
+  }
+  for (size_t n = 1; n < kEachSide; ++n) {
+    history.conflicts.push_back({ids[n], ids[n + 1]});
+    history.rebases.push_back({ids[n], ids.back()});
   }
   return absl::OkStatus();
 }

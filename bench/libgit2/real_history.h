@@ -18,7 +18,7 @@ struct RealHistory {
   // The files of the last commit, and distinct versions of files, each in a fixed random order.
   std::vector<HostRequest> files, old_files;
   int64_t old_file_bytes = 0;
-  std::vector<HostRequest> merges;
+  std::vector<HostRequest> merges, conflicts, rebases;
   // The parents of its own newest merges, and those of them that have one base.
   std::vector<HostRequest> real_merges, single_base_merges;
   std::string near_commit, far_commit;  // The tenth first parent, and the middle one.

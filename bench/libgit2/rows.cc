@@ -82,6 +82,9 @@ absl::StatusOr<std::vector<HostRow>> RowsOfHistory(const std::string& source,
   add("NearAncestor", "a near ancestor", HostCall::kAncestry, {{"", history.near_commit}});
   add("FarAncestor", "a far ancestor", HostCall::kAncestry, {{"", history.far_commit}});
   add("Merge", "merge", HostCall::kMerge, history.merges);
+  add("Conflict", "a merge with a conflict", HostCall::kConflict, history.conflicts);
+  add("Rebase", absl::StrCat("rebase ", kRebasedCommits, " commits"), HostCall::kRebase,
+      history.rebases);
   if (history.single_base_merges.empty()) return rows;
   add("MergeBase", "a merge base", HostCall::kMergeBase, history.single_base_merges);
   add("RealMerge", "its own merges", HostCall::kMerge, history.real_merges);

@@ -24,6 +24,27 @@ absl::Status ServeFile(txn::RepositoryObjects& git, const ObjectId& at, const st
   return absl::OkStatus();
 }
 
+absl::Status ServeTree(txn::RepositoryObjects& git, const ObjectId& at, const std::string& path,
+                       AnswerDigest* answer) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto directory, git.FindPath(at, path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, git.ReadTree(directory.oid));
+  if (answer) {
+    for (const auto& entry : entries) answer->Add(entry.name).Add(entry.oid.bytes());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ServeConflicts(txn::Transaction& txn, const RepositoryId& id, const ObjectId& ours,
+                            const ObjectId& theirs, AnswerDigest* answer) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto merged,
+                           txn::Merge(txn, id, ours, theirs, {.only_checks = true}));
+  if (merged.conflicts.empty()) return absl::InternalError("a prepared conflict is missing");
+  if (answer) {
+    for (const std::string& path : merged.conflicts) answer->Add(path);
+  }
+  return absl::OkStatus();
+}
+
 absl::Status ServeLog(txn::RepositoryObjects& git, ObjectId at, AnswerDigest* answer) {
   for (int n = 0; n < kLogCommits; ++n) {
     REPOTXN_ASSIGN_OR_RETURN(const objects::Commit commit, git.ReadCommit(at));
@@ -143,12 +164,15 @@ class StoreHost final : public Host {
                                                     ? git->Resolve(kMainBranch)
                                                     : ObjectId::FromHex(request.commit));
     if (workload_.call == HostCall::kReadFile) return ServeFile(*git, at, request.name, answer);
+    if (workload_.call == HostCall::kListTree) return ServeTree(*git, at, request.name, answer);
     if (workload_.call == HostCall::kLog) return ServeLog(*git, at, answer);
     if (workload_.call == HostCall::kFileChanges || workload_.call == HostCall::kFileHistory)
       return ServeIds(ListChanges(*txn, id, at, request.name, workload_.call), answer);
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId ancestor, ObjectId::FromHex(request.name));
     if (workload_.call == HostCall::kMergeBase)
       return ServeIds(txn::MergeBase(*txn, id, at, ancestor), answer);
+    if (workload_.call == HostCall::kConflict)
+      return ServeConflicts(*txn, id, at, ancestor, answer);
     REPOTXN_ASSIGN_OR_RETURN(const bool descends, git->IsAncestor(ancestor, at));
     if (answer) answer->Add(descends ? 1 : 0);
     return absl::OkStatus();
@@ -159,11 +183,14 @@ class StoreHost final : public Host {
     const HostRequest& request = workload_.RequestAt(number);
     if (workload_.call == HostCall::kMoveRef) return ObjectId::FromHex(request.commit);
     const objects::Identity author{kAuthorName, kAuthorEmail, kFirstCommitTime + number};
-    if (workload_.call == HostCall::kMerge) {
+    if (workload_.call != HostCall::kCommit) {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId ours, ObjectId::FromHex(request.commit));
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, ObjectId::FromHex(request.name));
       const txn::MergeOptions options{.message = kCommitMessage, .author = author};
-      REPOTXN_ASSIGN_OR_RETURN(const auto merged, txn::Merge(txn, id, ours, theirs, options));
+      REPOTXN_ASSIGN_OR_RETURN(const auto merged,
+                               workload_.call == HostCall::kMerge
+                                   ? txn::Merge(txn, id, ours, theirs, options)
+                                   : txn::Rebase(txn, id, ours, theirs, {.committer = author}));
       if (!merged.succeeded() && workload_.allows_conflicts) return ours;
       if (!merged.succeeded()) return absl::InternalError("a prepared merge failed");
       return merged.commit;

@@ -15,14 +15,17 @@ enum class HostCall {
   kMoveRef,      // Points the thread's branch at `commit`.
   kCommit,       // Changes the file `name` on the thread's branch.
   kMerge,        // Merges the commit `name` into `commit`, and points the branch at the result.
+  kRebase,       // Replays the commits of `name` on `commit`, and points the branch at the result.
   kCreate,       // Creates an empty repository.
   kListRefs,     // Lists the refs that begin with `name`.
   kReadFile,     // Reads the file `name` at `commit`, or at kMainBranch if that is empty.
+  kListTree,     // Lists the directory `name` at kMainBranch.
   kLog,          // Reads the last kLogCommits first-parent commits.
   kFileChanges,  // Lists those of the last kChangesCommits of them that change the file `name`.
   kFileHistory,  // Lists the last kHistoryCommits commits that change it, as `git log` does.
   kAncestry,     // Tells whether the commit `name` is an ancestor of kMainBranch.
   kMergeBase,    // Finds the merge base of the commits `commit` and `name`.
+  kConflict,     // Lists the paths at which those two commits conflict.
 };
 
 // The ways to use libgit2. Writers always keep their repositories open.
@@ -37,6 +40,7 @@ inline constexpr int64_t kLargeCacheBytes = 1 << 30;
 inline constexpr int kLogCommits = 100;
 inline constexpr int kChangesCommits = 200;
 inline constexpr int kHistoryCommits = 20;
+inline constexpr int kRebasedCommits = 20;
 inline constexpr char kMainBranch[] = "refs/heads/main";
 inline constexpr char kMergedFile[] = "repotxn-bench/merged";
 
@@ -63,12 +67,12 @@ struct Workload {
   bool allows_conflicts = false;  // A kMerge that fails points the branch at `commit`.
 
   bool has_commit_graph() const {
-    return call == HostCall::kMerge || call >= HostCall::kFileChanges;
+    return call == HostCall::kMerge || call == HostCall::kRebase || call >= HostCall::kFileChanges;
   }
-  bool moves_branches() const {
-    return call == HostCall::kMoveRef || call == HostCall::kCommit || call == HostCall::kMerge;
+  bool moves_branches() const { return call == HostCall::kMoveRef || adds_packs(); }
+  bool adds_packs() const {
+    return call == HostCall::kCommit || call == HostCall::kMerge || call == HostCall::kRebase;
   }
-  bool adds_packs() const { return call == HostCall::kCommit || call == HostCall::kMerge; }
   bool writes() const { return moves_branches() || call == HostCall::kCreate; }
   int repositories_a_thread() const { return std::max(1, repositories / threads); }
   // Every read is compared, which also warms the caches. Writes never repeat, so a few stand for

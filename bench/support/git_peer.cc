@@ -1,5 +1,6 @@
 #include "bench/support/git_peer.h"
 
+#include <random>
 #include <unistd.h>
 
 #include <filesystem>
@@ -63,14 +64,9 @@ absl::StatusOr<std::string> RunGit(const std::vector<std::string>& arguments,
   return std::move(output.out);
 }
 
-absl::StatusOr<History> MakeHistory(const std::string& directory, int commits) {
-  std::string stream;
-  for (int n = 1; n <= commits; ++n) {
-    const std::string text = absl::StrCat("line ", n, "\n");
-    absl::StrAppend(&stream, "commit refs/heads/main\ncommitter A <a@example.org> ",
-                    1'700'000'000 + n, " +0000\ndata ", text.size(), "\n", text,
-                    "M 644 inline file\ndata ", text.size(), "\n", text, "\n");
-  }
+namespace {
+
+absl::StatusOr<History> ImportHistory(const std::string& directory, absl::string_view stream) {
   REPOTXN_RETURN_IF_ERROR(RunGit({"init", "-q", "--bare", "-b", "main", directory}).status());
   const std::string at = absl::StrCat("--git-dir=", directory);
   REPOTXN_RETURN_IF_ERROR(RunGit({at, "fast-import", "--quiet"}, stream).status());
@@ -84,6 +80,30 @@ absl::StatusOr<History> MakeHistory(const std::string& directory, int commits) {
     history.commits.push_back(oid);
   }
   return history;
+}
+
+}  // namespace
+
+absl::StatusOr<History> MakeHistory(const std::string& directory, int commits) {
+  std::string stream;
+  for (int n = 1; n <= commits; ++n) {
+    const std::string text = absl::StrCat("line ", n, "\n");
+    absl::StrAppend(&stream, "commit refs/heads/main\ncommitter A <a@example.org> ",
+                    1'700'000'000 + n, " +0000\ndata ", text.size(), "\n", text,
+                    "M 644 inline file\ndata ", text.size(), "\n", text, "\n");
+  }
+  return ImportHistory(directory, stream);
+}
+
+absl::StatusOr<History> MakeHistoryOfFiles(const std::string& directory, int count, size_t bytes) {
+  std::string stream =
+      "commit refs/heads/main\ncommitter A <a@example.org> 1700000000 +0000\ndata 0\n";
+  std::minstd_rand random(1);
+  for (int n = 0; n < count; ++n) {
+    absl::StrAppend(&stream, "M 644 inline files/", n, "\ndata ", bytes, "\n");
+    for (size_t i = 0; i < bytes; ++i) stream += "0123456789abcdef"[random() % 16];
+  }
+  return ImportHistory(directory, stream);
 }
 
 absl::Status CopyPack(const History& history, const std::string& repository_directory) {

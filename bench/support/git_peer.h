@@ -38,6 +38,10 @@ struct History {
 };
 absl::StatusOr<History> MakeHistory(const std::string& directory, int commits);
 
+// Makes a history of one commit, which has the files "files/0", "files/1" and so on. They hold
+// random hex digits, so each compresses to a half.
+absl::StatusOr<History> MakeHistoryOfFiles(const std::string& directory, int count, size_t bytes);
+
 // Copies the one pack of a history into the objects of another repository.
 absl::Status CopyPack(const History& history, const std::string& repository_directory);
 // Makes a bare repository with that pack and without refs.
