@@ -1,5 +1,6 @@
 #include "bench/support/git_peer.h"
 
+#include <cstdlib>
 #include <random>
 #include <unistd.h>
 
@@ -28,21 +29,14 @@ absl::Status WriteAll(int fd, absl::string_view bytes) {
   return absl::OkStatus();
 }
 
-std::string& PeerProgram() {
-  static std::string program = "git";
-  return program;
-}
-
 }  // namespace
-
-void UseGitProgram(std::string path) { PeerProgram() = std::move(path); }
 
 storage::ChildOptions GitCommand(const std::vector<std::string>& arguments) {
   storage::ChildOptions options;
-  options.argv = {PeerProgram(), "-c", "gc.auto=0", "-c", "maintenance.auto=false"};
+  options.argv = {"git", "-c", "gc.auto=0", "-c", "maintenance.auto=false"};
   options.argv.insert(options.argv.end(), arguments.begin(), arguments.end());
-  options.environment = {"PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C", "GIT_CONFIG_NOSYSTEM=1",
-                         "GIT_CONFIG_GLOBAL=/dev/null"};
+  options.environment = {absl::StrCat("PATH=", absl::NullSafeStringView(std::getenv("PATH"))),
+                         "LC_ALL=C", "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL=/dev/null"};
   options.stdin_stream = storage::ChildStream::NewPipe();
   options.stdout_stream = storage::ChildStream::NewPipe();
   return options;

@@ -18,9 +18,6 @@
 
 namespace repotxn::bench {
 
-// Uses this program instead of the system's Git from now on. Not thread-safe.
-void UseGitProgram(std::string path);
-
 // Options for `git <arguments>`; streams are pipes, stderr is dropped.
 storage::ChildOptions GitCommand(const std::vector<std::string>& arguments);
 
