@@ -33,6 +33,7 @@
 #include "absl/types/span.h"
 #include "objects/git_child.h"
 #include "storage/child_process.h"
+#include "storage/os/bulk_reader.h"
 #include "storage/os/descriptor.h"
 
 namespace repotxn::objects {
@@ -54,6 +55,8 @@ class GitStream {
 
   // At least one byte of output, at most out.size(); 0 at the end.
   absl::StatusOr<size_t> Read(absl::Span<char> out);
+  // The same for a caller that reads only in this way, and to the end. It costs less CPU, and delays a long output slightly.
+  absl::StatusOr<size_t> ReadBulk(absl::Span<char> out);
   // Next line without its newline; false at the end. kDataLoss when the output ends inside a line, kUnavailable when it does
   // since a signal ended the child,
   // kResourceExhausted when one is longer than kLineBytesMax.
@@ -81,6 +84,7 @@ class GitStream {
 
   std::unique_ptr<storage::ChildProcess> child_;
   storage::OwnedDescriptor output_;
+  storage::BulkReader bulk_;
   std::string buffer_;
   size_t consumed_ = 0;  // bytes of buffer_ that were handed out
 

@@ -5,6 +5,7 @@
 
 #include "objects/child/git_errors.h"
 #include "objects/child/git_launch.h"
+#include "storage/base/check.h"
 #include "storage/base/thread.h"
 #include "storage/status_macros.h"
 
@@ -80,6 +81,12 @@ absl::StatusOr<size_t> GitStream::Read(absl::Span<char> out) {
   const size_t n = buffer_.copy(out.data(), out.size(), consumed_);
   consumed_ += n;
   return n;
+}
+
+absl::StatusOr<size_t> GitStream::ReadBulk(absl::Span<char> out) {
+  REPOTXN_DCHECK(buffer_.empty());
+  bulk_.LetCollect();
+  return bulk_.Read(output_.get(), out);
 }
 
 absl::StatusOr<bool> GitStream::ReadLine(std::string* line) {

@@ -1,12 +1,10 @@
 #include "protocol/fetch/fetch_output.h"
 
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
 #include "protocol/fetch/fetch_relay.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/os/descriptor.h"
-#include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -14,12 +12,6 @@ namespace {
 
 // Any empty pipe takes this much without blocking.
 constexpr size_t kUnblockedInputBytes = 4096;
-// Git writes packets of 64 KiB, each of which would fill a pipe of the default size.
-constexpr int kOutputPipeBytes = 512 << 10;
-// Git relays a pack in writes of a few KiB. Reading each at once would cost several thread
-// wake-ups, so a long response is left to collect in the pipe. Below 500 MB/s that does not fill
-// it.
-constexpr absl::Duration kBulkCollectTime = absl::Milliseconds(1);
 
 }  // namespace
 
@@ -35,7 +27,6 @@ absl::Status ChildFetchOutput::Start() {
     return absl::InternalError("git upload-pack did not start");
   }
   child_ = *std::move(started);
-  storage::EnlargePipe(child_->stdout_descriptor(), kOutputPipeBytes);
   const auto feed = [this] {
     if (!input_.empty()) {
       IgnoreBecause(storage::WriteDescriptor(child_->stdin_descriptor(), input_),
@@ -56,13 +47,10 @@ absl::Status ChildFetchOutput::Start() {
 
 absl::StatusOr<size_t> ChildFetchOutput::Read(absl::Span<char> buffer, absl::Time deadline) {
   if (child_ == nullptr) REPOTXN_RETURN_IF_ERROR(Start());
-  if (is_drained_ && bytes_read_ >= kBulkResponseBytes) absl::SleepFor(kBulkCollectTime);
+  reader_.LetCollect();
   REPOTXN_RETURN_IF_ERROR(AwaitChild(child_->stdout_descriptor(), deadline));
-  REPOTXN_ASSIGN_OR_RETURN(const size_t size,
-                           storage::ReadDescriptor(child_->stdout_descriptor(), buffer));
+  REPOTXN_ASSIGN_OR_RETURN(const size_t size, reader_.Read(child_->stdout_descriptor(), buffer));
   mask_.Apply(buffer.first(size));
-  bytes_read_ += size;
-  is_drained_ = size < buffer.size();
   if (size > 0) return size;
   // Only the exit status tells a complete response from a partial one.
   REPOTXN_RETURN_IF_ERROR(AwaitChild(child_->exit_descriptor(), deadline));

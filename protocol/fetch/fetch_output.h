@@ -16,12 +16,13 @@
 #include "absl/types/span.h"
 #include "protocol/fetch/path_mask.h"
 #include "storage/child_process.h"
+#include "storage/os/bulk_reader.h"
 
 namespace repotxn::protocol {
 
 // A response that has reached kBulkResponseBytes is moved in pieces of up to kBulkPieceBytes.
 inline constexpr size_t kBulkResponseBytes = 1 << 20;
-inline constexpr size_t kBulkPieceBytes = 256 << 10;
+inline constexpr size_t kBulkPieceBytes = storage::BulkReader::kPieceBytes;
 
 class FetchOutput {
  public:
@@ -55,8 +56,7 @@ class ChildFetchOutput final : public FetchOutput {
   PathMask mask_;
   std::unique_ptr<storage::ChildProcess> child_;
   std::thread feeder_;
-  size_t bytes_read_ = 0;
-  bool is_drained_ = false;  // The last read emptied the pipe.
+  storage::BulkReader reader_;
 };
 
 }  // namespace repotxn::protocol

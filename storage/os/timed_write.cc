@@ -52,6 +52,4 @@ bool WriteLeavingRoom(int fd, absl::string_view data, absl::Duration timeout) {
   return true;
 }
 
-void EnlargePipe(int fd, int bytes) { fcntl(fd, F_SETPIPE_SZ, bytes); }
-
 }  // namespace repotxn::storage

@@ -18,9 +18,6 @@ absl::StatusOr<size_t> WriteSomeWithin(int fd, absl::string_view data, absl::Dur
 // pipe, so that more important output still fits when nobody reads. Returns whether it succeeded.
 bool WriteLeavingRoom(int fd, absl::string_view data, absl::Duration timeout);
 
-// Lets a pipe hold `bytes`, if the system allows it.
-void EnlargePipe(int fd, int bytes);
-
 }  // namespace repotxn::storage
 
 #endif  // REPOTXN_STORAGE_TIMED_WRITE_H_

@@ -12,6 +12,8 @@
 #include "objects/format/zlib_stream.h"
 #include "objects/git_stream.h"
 #include "objects/read/pending_objects.h"
+#include "storage/base/check.h"
+#include "storage/os/bulk_reader.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
@@ -23,7 +25,7 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr size_t kGitOutputPieceBytes = 64 << 10;
+constexpr size_t kFirstOutputPieceBytes = 16 << 10;
 constexpr int64_t kOwnCommandOutputBytesMax = 256 << 20;
 // Up to this much, pending objects are copied for Git and stay pending. A series of merges then
 // still commits one pack.
@@ -42,12 +44,13 @@ absl::StatusOr<objects::GitResult> StreamGit(ActiveTransaction& txn, objects::Gi
   // If the sink fails or throws, the destructor of the stream kills the child.
   REPOTXN_ASSIGN_OR_RETURN(const auto stream, objects::GitStream::Start(command, std::move(input),
                                                                         TimeLeft(limit, timeout)));
-  std::string piece(kGitOutputPieceBytes, '\0');
+  std::string piece(kFirstOutputPieceBytes, '\0');
   while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream->Read(absl::MakeSpan(piece)));
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream->ReadBulk(absl::MakeSpan(piece)));
     if (size == 0) break;
     REPOTXN_RETURN_IF_ERROR(sink(absl::string_view(piece.data(), size)));
     REPOTXN_RETURN_IF_ERROR(limit.Check());
+    if (size == piece.size()) piece.resize(storage::BulkReader::kPieceBytes);
   }
   REPOTXN_ASSIGN_OR_RETURN(objects::GitResult result, stream->Finish());
   if (result.was_killed() && result.exit_code != kGitUsageExitCode)
