@@ -1,14 +1,15 @@
 #include "server/admin/routes/shown_content.h"
 
+#include <algorithm>
 #include <array>
 #include <climits>
-#include <map>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
+#include "objects/format/raw_tree_entry.h"
 #include "objects/read/cached_reader.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/revision.h"
@@ -36,22 +37,25 @@ class ChangeCount {
     for (open_ = {{roots, 0}}; !open_.empty();) {
       const auto [pair, parent_bytes] = std::move(open_.back());
       open_.pop_back();
-      // The walk is depth-first, so the last path begins with that of the parent.
-      path_.resize(parent_bytes);
-      absl::StrAppend(&path_, path_.empty() ? "" : "/", pair[pair[0].oid.empty() ? 1 : 0].name);
-      REPOTXN_RETURN_IF_ERROR(Visit(pair));
-      if (entries_ > limits_.entries || bytes_ > limits_.bytes) {
-        return absl::ResourceExhaustedError(absl::StrCat(
-            "the ", limits_.what, " is too large: expected at most ", limits_.entries,
-            " files and directories of ", limits_.bytes >> 20, " MiB; ask for a path, or clone"));
-      }
+      REPOTXN_RETURN_IF_ERROR(Count(pair, parent_bytes));
     }
     return absl::OkStatus();
   }
 
  private:
+  absl::Status Count(const Pair& pair, size_t parent_bytes) {
+    // The walk is depth-first, so the last path begins with that of the parent.
+    path_.resize(parent_bytes);
+    absl::StrAppend(&path_, path_.empty() ? "" : "/", pair[pair[0].oid.empty() ? 1 : 0].name);
+    REPOTXN_RETURN_IF_ERROR(Visit(pair));
+    if (entries_ <= limits_.entries && bytes_ <= limits_.bytes) return absl::OkStatus();
+    return absl::ResourceExhaustedError(absl::StrCat(
+        "the ", limits_.what, " is too large: expected at most ", limits_.entries,
+        " files and directories of ", limits_.bytes >> 20, " MiB; ask for a path, or clone"));
+  }
+
   absl::Status Visit(const Pair& pair) {
-    std::map<std::string, Pair> children;
+    std::array<std::vector<objects::TreeEntry>, 2> children;
     for (size_t side = 0; side < pair.size(); ++side) {
       const objects::TreeEntry& entry = pair[side];
       if (entry.oid.empty()) continue;
@@ -74,23 +78,37 @@ class ChangeCount {
       if (entry.mode != objects::EntryMode::kDirectory) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
                                reader_.Read(entry.oid, objects::kObjectBytesMax));
-      REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+      REPOTXN_ASSIGN_OR_RETURN(children[side],
                                objects::ParseTree(tree.content, entry.oid.format()));
-      for (const objects::TreeEntry& child : entries) {
-        // A pushed tree may have a name twice, and Git then visits both.
-        objects::TreeEntry twin = std::exchange(children[child.name][side], child);
-        if (!twin.oid.empty()) Add({std::move(twin), objects::TreeEntry()});
-      }
     }
-    for (auto& [name, child] : children) {
-      if (child[0] != child[1]) Add(std::move(child));
-    }
-    return absl::OkStatus();
+    return AddDifferences(children[0], children[1]);
   }
 
-  void Add(Pair pair) {
-    ++entries_;
-    open_.emplace_back(std::move(pair), path_.size());
+  // Pairs the entries as Git does, even if a pushed tree is not sorted or has a name twice.
+  absl::Status AddDifferences(std::vector<objects::TreeEntry>& from,
+                              std::vector<objects::TreeEntry>& to) {
+    const auto precedes = [](const objects::TreeEntry& a, const objects::TreeEntry& b) {
+      return objects::SortsBefore({.name = a.name, .mode = std::to_underlying(a.mode)},
+                                  {.name = b.name, .mode = std::to_underlying(b.mode)});
+    };
+    const size_t parent_bytes = path_.size();
+    for (auto before = from.begin(), after = to.begin();
+         before != from.end() || after != to.end();) {
+      const bool is_added =
+          before == from.end() || (after != to.end() && precedes(*after, *before));
+      const bool is_removed = !is_added && (after == to.end() || precedes(*before, *after));
+      Pair pair;
+      if (!is_added) pair[0] = std::move(*before++);
+      if (!is_removed) pair[1] = std::move(*after++);
+      if (pair[0] == pair[1]) continue;
+      ++entries_;
+      if (std::ranges::contains(pair, objects::EntryMode::kDirectory, &objects::TreeEntry::mode)) {
+        open_.emplace_back(std::move(pair), parent_bytes);
+      } else {
+        REPOTXN_RETURN_IF_ERROR(Count(pair, parent_bytes));
+      }
+    }
+    return absl::OkStatus();
   }
 
   objects::CachedReader reader_;
