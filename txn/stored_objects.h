@@ -8,6 +8,8 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "objects/read/object_lookup.h"
@@ -52,6 +54,13 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesInProcess(Store& store,
 absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(
     Transaction& transaction, const RepositoryId& id, const std::string& name,
     absl::Span<const std::string> hidden = {});
+
+// For GitOptions::environment in a read-only transaction. Git then reads the live object
+// directories directly, whereas a current one would first look for each object in the empty
+// directory of its view. It would also write there, so this is only for commands that write no
+// object and start no program of the repository's choice.
+absl::StatusOr<std::vector<std::pair<std::string, std::string>>> EnvironmentOfLiveObjects(
+    Transaction& transaction, const RepositoryId& id);
 
 // Ends a read-only transaction as soon as its next ReadBlobStream() or RunGit() streams. A slow
 // client then keeps nothing of other repositories, not even what an expunge removes there.

@@ -25,6 +25,7 @@
 #include "storage/clock.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/apply/snapshot_maker.h"
 #include "txn/current_answers.h"
 #include "txn/repository_settings.h"
 
@@ -61,6 +62,9 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
   if (version != Version::kV0) {
     git.environment.emplace_back("GIT_PROTOCOL", absl::StrCat("version=", static_cast<int>(version)));
   }
+  // A current Git would first look for each object in the snapshot's empty directory. This command writes no object, and a
+  // repository's configuration cannot make it start another program.
+  git.environment.emplace_back("GIT_OBJECT_DIRECTORY", txn::LiveObjectsOf(snapshot));
   git.settings = snapshot.GitSettings();
   for (std::string& setting : policy.DefaultsFor(mode)) git.settings.push_back(std::move(setting));
   git.settings.insert(git.settings.end(), policy.overrides().begin(), policy.overrides().end());

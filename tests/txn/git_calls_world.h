@@ -99,7 +99,10 @@ class GitCallsWorld : public ::testing::TestWithParam<GitCallFormats> {
     CommitAndBegin();
     EXPECT_OK(txn::RunGit(*t_, id_, {"fsck", "--strict", "--no-dangling"}));
   }
+  // What is left once the snapshots that nobody uses have expired.
   std::string Temporaries() {
+    for (int round = 0; round < 100 && store().Metrics().snapshots_live > 0; ++round)
+      EXPECT_OK(store().RunBackgroundWork());
     return world_.git().Run("find store/snapshots store/staging -mindepth 1");
   }
 

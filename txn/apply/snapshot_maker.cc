@@ -12,9 +12,11 @@
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "refs/ref_backend.h"
+#include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/apply/exclusive_snapshot.h"
 #include "txn/apply/private_files.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
@@ -23,7 +25,7 @@
 namespace repotxn::txn {
 namespace {
 
-// Shared snapshots kept for repositories that nobody reads just now.
+// Snapshots of each kind, shared and exclusive, that are kept although nobody reads them just now.
 constexpr size_t kKeptMax = 256;
 
 absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
@@ -65,12 +67,14 @@ bool IsLeftOutOfSnapshots(absl::string_view name) {
 
 class SnapshotMaker::Directory final : public SnapshotDirectory {
  public:
-  Directory(SnapshotMaker* maker, storage::StorePath path, std::string absolute_path, const RepositoryState& repository)
+  Directory(SnapshotMaker* maker, storage::StorePath path, std::string absolute_path, const RepositoryState& repository,
+            std::string absolute_objects)
       : maker_(maker),
         path_(std::move(path)),
         absolute_path_(std::move(absolute_path)),
         format_(repository.format()),
-        objects_(repository.directory() / "objects") {
+        objects_(repository.directory() / "objects"),
+        absolute_objects_(std::move(absolute_objects)) {
     maker_->live_.fetch_add(1, std::memory_order_relaxed);
   }
   ~Directory() override {
@@ -84,6 +88,7 @@ class SnapshotMaker::Directory final : public SnapshotDirectory {
   ObjectFormat format() const override { return format_; }
   std::vector<std::string> GitSettings() const override { return maker_->derived_.SettingsFor(objects_, format_); }
   void set_lsn(wal::Lsn lsn) { lsn_ = lsn; }
+  const std::string& absolute_objects() const { return absolute_objects_; }
 
  private:
   SnapshotMaker* const maker_;
@@ -91,8 +96,13 @@ class SnapshotMaker::Directory final : public SnapshotDirectory {
   const std::string absolute_path_;
   const ObjectFormat format_;
   const storage::StorePath objects_;  // of the live repository
+  const std::string absolute_objects_;
   wal::Lsn lsn_;
 };
+
+const std::string& LiveObjectsOf(const SnapshotDirectory& snapshot) {
+  return dynamic_cast<const SnapshotMaker::Directory&>(snapshot).absolute_objects();
+}
 
 SnapshotMaker::SnapshotMaker(storage::FileSystem* fs, Materializer* materializer,
                              const Publisher* publisher, uint64_t opening)
@@ -154,7 +164,8 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Make(
     RepositoryState* repository) {
   const storage::StorePath path = NewPath();
   REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs_->AbsolutePath(path));
-  auto directory = std::make_shared<Directory>(this, path, absolute, *repository);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string objects, fs_->AbsolutePath(repository->directory() / "objects"));
+  auto directory = std::make_shared<Directory>(this, path, absolute, *repository, objects);
   REPOTXN_RETURN_IF_ERROR(MakeObjectsOnly(*repository, path));
   REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn lsn, LinkInto(repository, path));
   directory->set_lsn(lsn);
@@ -211,6 +222,49 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Share(
   return made;
 }
 
+std::unique_ptr<ExclusiveSnapshot> SnapshotMaker::TakeReleased(const storage::StorePath& objects) {
+  const storage::MutexLock lock(&mutex_);
+  const auto last = std::ranges::find_last_if(released_, [&](const auto& each) { return each->borrowed_.front() == objects; });
+  if (last.empty()) return nullptr;
+  std::unique_ptr<ExclusiveSnapshot> taken = std::move(last.front());
+  released_.erase(last.begin());
+  return taken;
+}
+
+absl::StatusOr<std::unique_ptr<ExclusiveSnapshot>> SnapshotMaker::Acquire(RepositoryState* repository, wal::Lsn at,
+                                                                          std::vector<storage::StorePath> borrowed) {
+  REPOTXN_DCHECK(!borrowed.empty() && borrowed.front() == repository->directory() / "objects");
+  REPOTXN_RETURN_IF_ERROR(repository->CheckNotPurged());
+  if (repository->changed_lsn() > at) return nullptr;
+  // Ask this once the directory exists, because it may show entries after `at`.
+  const auto shows_state = [&](const ExclusiveSnapshot& each) { return repository->changed_lsn() <= std::min(at, each.directory().lsn()); };
+  const uint64_t invalidations = invalidations_.load();
+  while (std::unique_ptr<ExclusiveSnapshot> kept = TakeReleased(borrowed.front())) {
+    // Its files are links to the live ones. What an operator has done to those must not be blamed on the next command.
+    if (shows_state(*kept) && kept->borrowed_ == borrowed && kept->invalidations_ == invalidations && kept->IsUntouched()) {
+      shared_.fetch_add(1, std::memory_order_relaxed);
+      return kept;
+    }
+  }
+  REPOTXN_ASSIGN_OR_RETURN(auto directory, Make(repository));
+  auto made = std::make_unique<ExclusiveSnapshot>(fs_, materializer_->leftovers(), std::move(directory), NewPath());
+  if (!shows_state(*made)) return nullptr;
+  made->invalidations_ = invalidations;
+  REPOTXN_RETURN_IF_ERROR(made->Finish(std::move(borrowed)));
+  return made;
+}
+
+void SnapshotMaker::Release(std::unique_ptr<ExclusiveSnapshot> snapshot) {
+  snapshot->is_reused_ = true;
+  snapshot->idle_rounds_ = 0;
+  std::unique_ptr<ExclusiveSnapshot> dropped;  // It is removed outside the mutex.
+  const storage::MutexLock lock(&mutex_);
+  released_.push_back(std::move(snapshot));
+  if (released_.size() <= kKeptMax) return;
+  dropped = std::move(released_.front());
+  released_.erase(released_.begin());
+}
+
 void SnapshotMaker::Invalidate(const RepositoryId& id) {
   Shared dropped;  // removed outside the mutex
   const storage::MutexLock lock(&mutex_);
@@ -219,8 +273,12 @@ void SnapshotMaker::Invalidate(const RepositoryId& id) {
 }
 
 void SnapshotMaker::DropUnused(int idle_rounds_max) {
-  std::vector<std::shared_ptr<const SnapshotDirectory>> dropped;
+  std::vector<std::shared_ptr<const void>> dropped;
   const storage::MutexLock lock(&mutex_);
+  for (std::unique_ptr<ExclusiveSnapshot>& each : released_) {
+    if (++each->idle_rounds_ > idle_rounds_max) dropped.emplace_back(std::move(each));
+  }
+  std::erase(released_, nullptr);
   for (auto it = newest_.begin(); it != newest_.end();) {
     if (it->second.directory.use_count() == 1 && ++it->second.idle_rounds > idle_rounds_max) {
       dropped.push_back(std::move(it->second.directory));

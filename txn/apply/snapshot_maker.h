@@ -13,6 +13,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
@@ -34,6 +35,11 @@ namespace repotxn::txn {
 // Whether snapshots leave out this path and what is below it: Git writes it in place, or it is nobody's.
 bool IsLeftOutOfSnapshots(absl::string_view name);
 
+// The absolute path of the live object directory that a snapshot of the store borrows from.
+const std::string& LiveObjectsOf(const SnapshotDirectory& snapshot);
+
+class ExclusiveSnapshot;
+
 class SnapshotMaker {
  public:
   // All must outlive the maker and every snapshot it made. `opening`: a random number of this opening of the store. It
@@ -46,6 +52,12 @@ class SnapshotMaker {
   // wait for it, and one of them builds the next if it failed or is too old for them. The caller holds its objects.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Share(RepositoryState* repository)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  // A snapshot that nobody else uses, which shows the repository at `at` and borrows from exactly `borrowed`. That begins with its
+  // own object directory. Null if its refs or files have changed since `at`. The caller holds its objects.
+  absl::StatusOr<std::unique_ptr<ExclusiveSnapshot>> Acquire(RepositoryState* repository, wal::Lsn at,
+                                                             std::vector<storage::StorePath> borrowed) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Keeps it for a later Acquire(). No process may still work in it.
+  void Release(std::unique_ptr<ExclusiveSnapshot> snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // Links everything of the repository that a snapshot has, except objects/, into an existing directory, replacing
   // what is there. Returns the LSN that it shows, and its refs in `image` unless that is null.
   absl::StatusOr<wal::Lsn> LinkInto(RepositoryState* repository, const storage::StorePath& directory,
@@ -61,7 +73,7 @@ class SnapshotMaker {
   std::vector<std::string> GitSettingsFor(const storage::StorePath& objects, ObjectFormat format) {
     return derived_.SettingsFor(objects, format);
   }
-  // Gives up the shared ones that nobody has used for `idle_rounds_max` calls: a kept one has links to the files that were
+  // Gives up the kept ones that nobody has used for `idle_rounds_max` calls: a kept one has links to the files that were
   // overwritten since.
   void DropUnused(int idle_rounds_max) ABSL_LOCKS_EXCLUDED(mutex_);
   // The repositories whose loose refs have made snapshots costly since the last call (PackCounts::HaveLinksCostARewrite()).
@@ -76,6 +88,9 @@ class SnapshotMaker {
 
  private:
   class Directory;
+  friend const std::string& LiveObjectsOf(const SnapshotDirectory& snapshot);
+  // The one that was released last, or null.
+  std::unique_ptr<ExclusiveSnapshot> TakeReleased(const storage::StorePath& objects) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Make(RepositoryState* repository);
   // A snapshot that is new enough, or null: then the caller has to build one and take its id out of building_.
   std::shared_ptr<const SnapshotDirectory> FindOrBeginBuilding(RepositoryState* repository) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -94,6 +109,7 @@ class SnapshotMaker {
     int idle_rounds = 0;
   };
   absl::flat_hash_map<RepositoryId, Shared> newest_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<ExclusiveSnapshot>> released_ ABSL_GUARDED_BY(mutex_);  // The oldest comes first.
   absl::flat_hash_set<RepositoryId> building_ ABSL_GUARDED_BY(mutex_);
   storage::CondVar built_;
   std::atomic<uint64_t> invalidations_{0};

@@ -31,19 +31,20 @@ class CommandRun {
         id_(id),
         options_(options),
         aside_(txn.applier().snapshots()->NewPath()) {}
-  ~CommandRun() { RemoveTemporary(fs_, aside_, txn_.committed().root().leftovers()); }
+  ~CommandRun() {
+    if (!absolute_aside_.empty()) RemoveTemporary(fs_, aside_, txn_.committed().root().leftovers());
+  }
   CommandRun(const CommandRun&) = delete;
   CommandRun& operator=(const CommandRun&) = delete;
 
   absl::StatusOr<GitRun> Run(std::vector<std::string> arguments) {
-    REPOTXN_ASSIGN_OR_RETURN(absolute_aside_, fs_.AbsolutePath(aside_));
-    REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(aside_));
     REPOTXN_ASSIGN_OR_RETURN(objects::InputSource input, SaveInput());
     REPOTXN_RETURN_IF_ERROR(MakeView());
     const FileHold listed = view_->HoldListedPacks(arguments);
     objects::GitCommand command = Command(std::move(arguments));
     if (options_.checkout.empty()) {
-      command.environment.emplace_back("GIT_INDEX_FILE", absolute_aside_ + "/index");
+      REPOTXN_ASSIGN_OR_RETURN(const std::string directory, IndexDirectory());
+      command.environment.emplace_back("GIT_INDEX_FILE", directory + "/index");
     } else {
       REPOTXN_RETURN_IF_ERROR(CheckOut());
       EnterWorkTree(&command);
@@ -70,7 +71,7 @@ class CommandRun {
           WriteDirectories::Changes::kRefsAndFiles));
     } else if (use() == ViewUse::kRead) {
       REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
-      REPOTXN_RETURN_IF_ERROR(view_->CheckUnchanged("set stages_changes or discards_changes"));
+      REPOTXN_RETURN_IF_ERROR(view_->EndReading("set stages_changes or discards_changes"));
     }
     return run;
   }
@@ -81,9 +82,22 @@ class CommandRun {
     return options_.discards_changes ? ViewUse::kScratch : ViewUse::kRead;
   }
 
+  absl::Status EnsureAside() {
+    if (!absolute_aside_.empty()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(absolute_aside_, fs_.AbsolutePath(aside_));
+    return fs_.MakeDirectory(aside_);
+  }
+
+  absl::StatusOr<std::string> IndexDirectory() {
+    if (view_->exclusive() != nullptr) return fs_.AbsolutePath(view_->exclusive()->aside());
+    REPOTXN_RETURN_IF_ERROR(EnsureAside());
+    return absolute_aside_;
+  }
+
   // The child is fed by another thread, where the embedder's source must not run.
   absl::StatusOr<objects::InputSource> SaveInput() {
     if (!options_.input) return objects::InputSource();
+    REPOTXN_RETURN_IF_ERROR(EnsureAside());
     const storage::StorePath path = aside_ / "input";
     REPOTXN_ASSIGN_OR_RETURN(const auto file,
                              fs_.OpenForWrite(path, storage::OpenMode::kCreateNew));
@@ -107,13 +121,20 @@ class CommandRun {
     const StagedRepository& repository = txn_.changes().repositories.at(id_);
     if (options_.tracking == ReadTracking::kWholeRepository && repository.live != nullptr)
       REPOTXN_RETURN_IF_ERROR(txn_.handle().ReadWholeRepository(id_));
-    REPOTXN_ASSIGN_OR_RETURN(view_, WriteDirectories::MakeView(txn_, repository, use()));
+    // A work tree keeps its state in the view.
+    const bool only_reads = use() == ViewUse::kRead && options_.checkout.empty();
+    REPOTXN_ASSIGN_OR_RETURN(view_, only_reads
+                                        ? WriteDirectories::MakeReusedView(txn_, repository)
+                                        : WriteDirectories::MakeView(txn_, repository, use()));
     return absl::OkStatus();
   }
 
   objects::GitCommand Command(std::vector<std::string> arguments) const {
-    objects::GitCommand command = view_->Command(id_, std::move(arguments));
+    objects::GitCommand command;
+    command.repository = view_->absolute_path(id_);
+    command.arguments = std::move(arguments);
     command.settings = settings_;
+    command.lock_fd = txn_.committed().root().lock_descriptor();
     return command;
   }
 
@@ -131,6 +152,7 @@ class CommandRun {
   std::string WorkTree() const { return absl::StrCat(absolute_aside_, "/", aside_.Name()); }
 
   absl::Status CheckOut() {
+    REPOTXN_RETURN_IF_ERROR(EnsureAside());
     REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, txn_.handle().Objects(id_));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId named, git->Resolve(options_.checkout));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->Resolve(named.ToHex() + "^{commit}"));
@@ -201,7 +223,7 @@ class CommandRun {
   const RepositoryId id_;
   const GitOptions& options_;
   const storage::StorePath aside_;
-  std::string absolute_aside_;
+  std::string absolute_aside_;  // Empty until the directory is needed.
   std::vector<std::string> settings_;
   std::unique_ptr<WriteDirectories> view_;
   // Set if the checkout is a name that does not move with HEAD.

@@ -4,6 +4,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
@@ -21,6 +23,7 @@
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
+#include "txn/stored_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -98,6 +101,30 @@ absl::StatusOr<std::vector<std::string>> SettingsForObjects(ActiveTransaction& t
     if (!settings.empty()) return settings;
   }
   return std::vector<std::string>();
+}
+
+absl::StatusOr<std::vector<std::pair<std::string, std::string>>> EnvironmentOfLiveObjects(
+    Transaction& transaction, const RepositoryId& id) {
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_DCHECK(txn.is_read_only());
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  std::vector<std::string> paths;
+  const auto list = [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto directories, PackForGit(txn, id));
+    for (const storage::StorePath& directory : directories) {
+      REPOTXN_ASSIGN_OR_RETURN(paths.emplace_back(), txn.fs().AbsolutePath(directory));
+    }
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(txn.Read(list, &id));
+  // The repository's alternates file may already lack a pool that the snapshot has.
+  const auto quote = [](std::string* out, const std::string& path) {
+    absl::StrAppend(out, "\"", absl::StrReplaceAll(path, {{"\\", "\\\\"}, {"\"", "\\\""}}), "\"");
+  };
+  return std::vector<std::pair<std::string, std::string>>{
+      {"GIT_OBJECT_DIRECTORY", paths.front()},
+      {"GIT_ALTERNATE_OBJECT_DIRECTORIES",
+       absl::StrJoin(paths.begin() + 1, paths.end(), ":", quote)}};
 }
 
 absl::StatusOr<ObjectScratch> ObjectScratch::Make(ActiveTransaction& txn, const RepositoryId& id,

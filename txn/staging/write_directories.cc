@@ -20,6 +20,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/visible_objects.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -40,6 +41,25 @@ std::string FirstDifference(const DirectoryDifference& difference, bool counts_o
   if (std::string path = FirstChangedRefOrFile(difference); !path.empty()) return path;
   if (!difference.foreign.empty()) return difference.foreign.front().path;
   return counts_objects && (!difference.loose_objects.empty() || !difference.packs.empty()) ? "objects" : "";
+}
+
+// OK if no `path` differs.
+absl::Status RefuseLostChange(const std::string& path, const RepositoryId& id, absl::string_view remedy) {
+  if (path.empty()) return absl::OkStatus();
+  const absl::Status lost =
+      absl::FailedPreconditionError(absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
+  return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", id.ToHex(), ")"));
+}
+
+DirectoryState BaselineOf(const ExclusiveSnapshot& snapshot) {
+  const std::string prefix = snapshot.directory().path().text() + "/";
+  DirectoryState state;
+  for (const auto& [path, info] : snapshot.entries()) {
+    if (!path.text().starts_with(prefix)) continue;
+    DirectoryItem& item = state[path.text().substr(prefix.size())] = {info.kind, 0, 0, 0, 0, {}};
+    if (info.kind == storage::FileKind::kRegular) item = {info.kind, info.mode, info.size, info.inode, info.link_count, info.modified};
+  }
+  return state;
 }
 
 bool HasStagedLoss(const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
@@ -130,6 +150,39 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Act
   return made;
 }
 
+absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeReusedView(ActiveTransaction& txn,
+                                                                                   const StagedRepository& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto visible, WithVisiblePools(txn, {repository.id}));
+  static_assert(wal::kNoteFields == 9, "If a view shows the staged change, it needs a copy.");
+  if (repository.live == nullptr || !repository.refs.StagedNames().empty() || !repository.files.empty() || repository.ref_format ||
+      HasStagedObjects(txn.changes()) || HasStagedLoss(txn.changes(), visible)) {
+    return MakeView(txn, repository, ViewUse::kRead);
+  }
+  std::unique_ptr<WriteDirectories> made(new WriteDirectories(txn, /*is_view=*/true));
+  made->ids_ = {repository.id};
+  REPOTXN_RETURN_IF_ERROR(made->HoldFiles());
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(auto borrowed, ObjectDirectories(txn, chain));
+  REPOTXN_ASSIGN_OR_RETURN(made->exclusive_, txn.applier().snapshots()->Acquire(repository.live.get(), made->lsn_, std::move(borrowed)));
+  if (made->exclusive_ == nullptr) return MakeView(txn, repository, ViewUse::kRead);
+  if (!made->exclusive_->is_reused()) REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), made->exclusive_->directory().path()));
+  return made;
+}
+
+absl::Status WriteDirectories::EndReading(absl::string_view remedy) {
+  REPOTXN_DCHECK(is_view_);
+  if (exclusive_ == nullptr) return CheckUnchanged(remedy);
+  if (exclusive_->IsUntouched()) {
+    txn_.applier().snapshots()->Release(std::move(exclusive_));
+    return absl::OkStatus();
+  }
+  // Even a change that is allowed, such as an index, must not reach the next command.
+  const SnapshotDirectory& directory = exclusive_->directory();
+  REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(txn_.fs(), directory.path()));
+  const auto difference = DiffDirectories(BaselineOf(*exclusive_), after, directory.format());
+  return RefuseLostChange(FirstDifference(difference, !txn_.is_read_only()), ids_.front(), remedy);
+}
+
 absl::Status WriteDirectories::AddCopy(const StagedRepository& repository) {
   REPOTXN_DCHECK(ids_.empty() || ids_.back() < repository.id);
   ids_.push_back(repository.id);
@@ -200,6 +253,7 @@ absl::Status WriteDirectories::NoteStepBegins() {
 }
 
 absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy, Changes which) const {
+  REPOTXN_DCHECK(exclusive_ == nullptr);
   if (fate_ == Fate::kDiscarded) return absl::OkStatus();
   for (const auto& [id, copy] : copies_) {
     const bool is_in_step = which == Changes::kAllInStep && before_step_.contains(id);
@@ -208,10 +262,7 @@ absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy, Changes 
     // A reader may compute with temporary objects, because it cannot store anything that names them.
     const std::string path =
         which == Changes::kRefsAndFiles ? FirstChangedRefOrFile(difference) : FirstDifference(difference, !txn_.is_read_only());
-    if (path.empty()) continue;
-    const absl::Status lost =
-        absl::FailedPreconditionError(absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
-    return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", id.ToHex(), ")"));
+    REPOTXN_RETURN_IF_ERROR(RefuseLostChange(path, id, remedy));
   }
   return absl::OkStatus();
 }

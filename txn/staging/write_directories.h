@@ -8,7 +8,8 @@
 //   5  S = F for the whole transaction, then the latches are released.
 //   6  what the transaction has staged is written over them (txn/staging/staged_view.h).
 //   7  the links are replaced with copies; then the baseline that Capture() compares with.
-// The view of a single command skips 3 and 5. Its step 6 first takes the directory back to S.
+// The view of a single command skips 3 and 5. Its step 6 first takes the directory back to S. If the command only reads and step 6 has
+// nothing to do, it gets a directory that others have read before instead (txn/apply/exclusive_snapshot.h).
 // If we die at any step: snapshots/ is wiped at open; materializing ahead of time is what the materializer does anyway.
 #ifndef REPOTXN_TXN_WRITE_DIRECTORIES_H_
 #define REPOTXN_TXN_WRITE_DIRECTORIES_H_
@@ -20,6 +21,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "txn/apply/exclusive_snapshot.h"
 #include "txn/staging/private_copy.h"
 #include "txn/state/file_hold.h"
 #include "txn/write_snapshot.h"
@@ -42,11 +44,18 @@ class WriteDirectories {
   // hard links. Unless it is for a capture, all files do.
   static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeView(ActiveTransaction& txn, const StagedRepository& repository,
                                                                     ViewUse use);
+  // The same for ViewUse::kRead, but it may have an exclusive() snapshot instead of a copy(), and then no Command() either.
+  static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeReusedView(ActiveTransaction& txn, const StagedRepository& repository);
+  const ExclusiveSnapshot* exclusive() const { return exclusive_.get(); }
+  // CheckUnchanged() for a view whose command has ended. The view must not be used afterwards.
+  absl::Status EndReading(absl::string_view remedy);
 
   // As in WriteSnapshot, for one of repositories().
   wal::Lsn lsn() const { return lsn_; }
   const std::vector<RepositoryId>& repositories() const { return ids_; }
-  const std::string& absolute_path(const RepositoryId& id) const { return copy(id).absolute_path(); }
+  const std::string& absolute_path(const RepositoryId& id) const {
+    return exclusive_ != nullptr ? exclusive_->directory().absolute_path() : copy(id).absolute_path();
+  }
   objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const;
   absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input, const objects::RunLimits& limits);
   const PrivateCopy& copy(const RepositoryId& id) const { return copies_.at(id); }
@@ -91,6 +100,7 @@ class WriteDirectories {
   const bool is_view_;
   FileHold hold_;
   std::map<RepositoryId, PrivateCopy> copies_;
+  std::unique_ptr<ExclusiveSnapshot> exclusive_;  // If it is set, there are no copies.
   std::map<RepositoryId, DirectoryState> before_step_;  // empty after a capture
   std::vector<RepositoryId> ids_;
   wal::Lsn lsn_;

@@ -136,6 +136,10 @@ absl::StatusOr<ShownContent> ShownContent::Open(const Matched& matched,
       protocol::FetchPolicy::Parse(config, {.hidden_refs = matched.call.hidden_refs}));
   shown.hidden_ = policy.hidden();
   shown.fetchable_ = policy.AdmitStateless(0);
+  shown.names_programs_ = std::ranges::any_of(config.settings(), [](const auto& setting) {
+    return setting.key.starts_with("filter.") || setting.key.starts_with("tar.") ||
+           setting.key.starts_with("gpg.");
+  });
   return shown;
 }
 
@@ -205,6 +209,11 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
   options.environment.emplace_back("GIT_NO_REPLACE_OBJECTS", "1");
   // With `true`, a repository could turn replace refs on again in Git 2.39.
   options.settings.emplace_back("core.useReplaceRefs=false");
+  // Whatever such a program writes has to land in the view.
+  if (!names_programs_) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto direct, txn::EnvironmentOfLiveObjects(*transaction_, id_));
+    options.environment.insert(options.environment.end(), direct.begin(), direct.end());
+  }
   REPOTXN_ASSIGN_OR_RETURN(txn::GitRun run,
                            txn::RunGit(*transaction_, id_, std::move(arguments), options));
   return std::move(run.output);

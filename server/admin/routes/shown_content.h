@@ -52,7 +52,8 @@ class ShownContent {
   absl::StatusOr<ObjectId> ResolveCommit(const std::string& revision) const;
 
   // Runs a Git command that reads, limited to `path` unless that is empty. No other argument may
-  // be a client's text by itself.
+  // be a client's text by itself. It must write no object and run no diff driver, because it gets
+  // the live object directory.
   absl::StatusOr<std::string> RunGit(std::vector<std::string> arguments, const std::string& path,
                                      txn::GitOptions options) const;
 
@@ -76,6 +77,7 @@ class ShownContent {
   txn::StoredObjects* git_ = nullptr;
   std::vector<std::string> hidden_;
   absl::Status fetchable_;
+  bool names_programs_ = false;  // The configuration may make Git start some.
 };
 
 // The library reports an object that is too large as kOutOfRange, which the API uses for what has

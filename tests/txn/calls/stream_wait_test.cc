@@ -310,7 +310,9 @@ TEST_F(OldTransactionTest, LooseRefsArePackedOnceSnapshotsHaveCostAsMuch) {
   for (int i = 0; i < 32; ++i) create(absl::StrCat("loose", i), 1);
   const int64_t before = store().Metrics().ref_packings;
   for (int calls = 1; calls <= 20; ++calls) {
-    ASSERT_OK(txn::RunGit(*store().Begin({}).value(), own_, {"version"}));
+    // A command that only reads would reuse the links of the last one.
+    ASSERT_OK(
+        txn::RunGit(*store().Begin({}).value(), own_, {"version"}, {.discards_changes = true}));
     ASSERT_OK(store().RunBackgroundWork());
     EXPECT_EQ(store().Metrics().ref_packings - before, calls < 16 ? 0 : 1) << calls;
   }
