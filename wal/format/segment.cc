@@ -18,6 +18,7 @@ namespace repotxn::wal {
 namespace {
 
 constexpr uint64_t kSegmentMagic = 0x676573'6e787472;  // "rtxnseg"
+constexpr uint64_t kEndMagic = 0x646e65'6e787472;      // "rtxnend"
 constexpr uint32_t kRecordMagic = 0x63657254;          // "Trec"
 constexpr uint8_t kGroupType = 1;
 constexpr uint8_t kEntryType = 2;
@@ -124,7 +125,10 @@ class Scanner {
       scan_.end_offset += record.record_bytes;
     }
     scan_.inside_group = open_entries_ > 0;
-    REPOTXN_RETURN_IF_ERROR(LookBehindEnd());
+    const std::string mark = EncodeEndMark(header_, scan_.end_offset);
+    REPOTXN_ASSIGN_OR_RETURN(const absl::string_view behind, window_->View(scan_.end_offset, mark.size()));
+    scan_.has_end_mark = !scan_.inside_group && behind == mark;
+    if (!scan_.has_end_mark) REPOTXN_RETURN_IF_ERROR(LookBehindEnd());
     return std::move(scan_);
   }
 
@@ -294,6 +298,15 @@ void AppendEntryRecord(uint64_t salt, absl::string_view entry_bytes, std::string
               entry_bytes.substr(0, kEntryBytes), out);
   AppendBytes(entry_bytes, out);
   Pad(out);
+}
+
+std::string EncodeEndMark(const SegmentHeader& header, int64_t offset) {
+  std::string place, mark;
+  Append64(header.number, &place);
+  Append64(static_cast<uint64_t>(offset), &place);
+  Append64(kEndMagic, &mark);
+  Append64(storage::Xxh3Seeded(place, header.salt), &mark);
+  return mark;
 }
 
 absl::StatusOr<SegmentScan> ScanSegment(const storage::ReadableFile& file,

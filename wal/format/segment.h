@@ -44,6 +44,14 @@
 //
 //   The payload of an entry record is an entry (wal/format/entry_codec.h): header, body, dropped list.
 //
+//   End mark, behind the last record of a log that was released, if there is room
+//   offset  bytes  field
+//        0      8  magic
+//        8      8  XXH3-64, seeded with the salt, of the segment number and the mark's offset
+//
+// Nothing is appended behind an end mark, so a scan that reaches one need not search the rest of the
+// file. The mark is optional, and is no record: releases up to 0.8.0 neither write nor notice it.
+//
 // A record is valid when (1) frame and first part have their checksum under this life's salt, (2)
 // lengths agree and stay inside the file, (3) for an entry: it is the next LSN, continues the
 // chain, and its parts have their checksums. A newer level, of the segment or of an entry, is
@@ -144,6 +152,7 @@ void AppendGroupRecord(uint64_t salt, const GroupHeader& group, std::string* out
 void AppendEntryRecord(uint64_t salt, const SealedEntry& entry, std::string* out);
 // The same from an entry's bytes as they stood in another segment.
 void AppendEntryRecord(uint64_t salt, absl::string_view entry_bytes, std::string* out);
+std::string EncodeEndMark(const SegmentHeader& header, int64_t offset);
 
 // Where a valid entry stands.
 struct ScannedEntry {
@@ -167,6 +176,7 @@ struct SegmentScan {
   Lsn known_committed;        // newest in a valid group
   // What is behind the end, of this life.
   bool inside_group = false;  // the last group record promised more entries
+  bool has_end_mark = false;
   bool later_group = false;   // a valid group record stands behind the end
   Lsn later_durable_before;   // newest in those
   int64_t later_bytes = 0;  // from the end to behind the last trace of this life; 0 for a clean end

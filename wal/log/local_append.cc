@@ -45,6 +45,7 @@ AppendOutcome LocalReplicator::WriteGroup(const std::vector<SealedEntry>& group,
     MutexLock lock(&mutex_);
     *status = AppendRefusal();
     if (!status->ok()) return AppendOutcome::kNotCommitted;
+    is_appending_ = true;
     file_bytes_ = segments_.back().file_bytes;
     leaves_old_file = current_.number <= last_old_file_;
   }
@@ -54,7 +55,11 @@ AppendOutcome LocalReplicator::WriteGroup(const std::vector<SealedEntry>& group,
   }
   if (leaves_old_file) *status = TakeNextSegment();
   if (status->ok()) *status = WriteParts(group);
-  if (status->ok()) return AppendOutcome::kCommitted;
+  if (status->ok()) {
+    MutexLock lock(&mutex_);
+    is_appending_ = false;
+    return AppendOutcome::kCommitted;
+  }
   IgnoreBecause(PoisonWith(*status), "the caller gets the first error");
   MutexLock lock(&mutex_);
   for (const SealedEntry& entry : group) {

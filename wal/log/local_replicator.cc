@@ -225,10 +225,18 @@ LogTail LocalReplicator::Adopt(RecoveredLog recovered, std::unique_ptr<storage::
 }
 
 absl::Status LocalReplicator::Release() {
-  MutexLock lock(&mutex_);
-  if (!acquired_) return absl::FailedPreconditionError("log was not acquired");
-  released_ = true;
-  return absl::OkStatus();
+  std::string mark;
+  {
+    MutexLock lock(&mutex_);
+    if (!acquired_) return absl::FailedPreconditionError("log was not acquired");
+    if (std::exchange(released_, true) || is_appending_ || maintenance_ || !poison_.ok()) return absl::OkStatus();
+    // No group can begin any more, so the members of the appending thread are ours.
+    REPOTXN_DCHECK(!header_pending_);
+    mark = EncodeEndMark(current_, end_offset_);
+    if (end_offset_ + std::ssize(mark) > segments_.back().file_bytes) return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(file_->WriteAt(end_offset_, mark));
+  return file_->Sync();
 }
 
 absl::Status LocalReplicator::StagePayload(const TransactionId& /*id*/,

@@ -89,6 +89,7 @@ class LocalReplicator : public Replicator {
   ~LocalReplicator() override;
 
   absl::StatusOr<LogTail> Acquire() override;
+  // Also writes the end mark (wal/format/segment.h), unless a group has failed or is under way.
   absl::Status Release() override;
   absl::Status StagePayload(const TransactionId& id, absl::Span<const PayloadFile> files) override;
   absl::Status ReserveSpace(int64_t bytes) override;
@@ -189,6 +190,7 @@ class LocalReplicator : public Replicator {
   storage::CondVar maintenance_done_;
   bool acquired_ ABSL_GUARDED_BY(mutex_) = false;
   bool released_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_appending_ ABSL_GUARDED_BY(mutex_) = false;  // stays set after a failure
   bool maintenance_ ABSL_GUARDED_BY(mutex_) = false;  // files are being made or renamed
   absl::Status poison_ ABSL_GUARDED_BY(mutex_);       // L4
   std::deque<Segment> segments_

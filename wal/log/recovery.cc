@@ -26,6 +26,8 @@ using storage::WritableFile;
 // A copied group ends before the entry that would bring it above one of these.
 constexpr int64_t kCopyBytes = 1 << 20;
 constexpr size_t kCopyEntries = 1024;
+// How much is searched of a file without a header that follows an end mark.
+constexpr int64_t kSpareSearchBytes = 1 << 20;
 
 StorePath FileOf(const StorePath& directory, uint64_t number) {
   const std::string name = SegmentFileName(number);
@@ -33,7 +35,7 @@ StorePath FileOf(const StorePath& directory, uint64_t number) {
 }
 
 absl::StatusOr<ScannedFile> ScanFile(FileSystem* file_system, const StorePath& directory,
-                                     uint64_t number) {
+                                     uint64_t number, bool follows_end_mark) {
   ScannedFile scanned;
   scanned.number = number;
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<ReadableFile> file,
@@ -50,6 +52,13 @@ absl::StatusOr<ScannedFile> ScanFile(FileSystem* file_system, const StorePath& d
     return scanned;
   }
   if (!absl::IsNotFound(header.status())) return header.status();
+  if (follows_end_mark) {
+    // Recovery retires a marked segment or erases its mark before anything is appended, so this is a spare. Only if somebody
+    // has put an old segment back can it be a newer one, whose groups then start at its beginning.
+    const ReadAhead beginning(file.get(), std::min(scanned.size, kSpareSearchBytes));
+    REPOTXN_ASSIGN_OR_RETURN(const OrphanTraces first, FindOrphanTraces(beginning, number));
+    if (!first.has_entries && !first.proves_header) return scanned;
+  }
   REPOTXN_ASSIGN_OR_RETURN(scanned.traces, FindOrphanTraces(*file, number));
   return scanned;
 }
@@ -338,8 +347,10 @@ absl::StatusOr<std::vector<ScannedFile>> ScanLog(FileSystem* file_system,
   }
   std::sort(numbers.begin(), numbers.end());
   std::vector<ScannedFile> files;
+  bool follows_end_mark = false;
   for (const uint64_t number : numbers) {
-    REPOTXN_ASSIGN_OR_RETURN(ScannedFile file, ScanFile(file_system, directory, number));
+    REPOTXN_ASSIGN_OR_RETURN(ScannedFile file, ScanFile(file_system, directory, number, follows_end_mark));
+    if (file.header) follows_end_mark = file.scan.has_end_mark;
     files.push_back(std::move(file));
   }
   return files;

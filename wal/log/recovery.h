@@ -21,7 +21,8 @@
 //       may be repeated [C108]. So is kUnimplemented.
 //
 // Steps (RecoverLog). The valid tail is what is above base.
-//   1. Scan, past the page cache (an earlier process may have seen a sync fail), and decide.
+//   1. Scan, past the page cache (an earlier process may have seen a sync fail), and decide. Behind
+//      an end mark (wal/format/segment.h), only the beginning of each spare is read.
 //        Die here: nothing has changed.
 //   2. Take a file with a number above all others, a fresh salt, and no valid header; sync the
 //      directory.

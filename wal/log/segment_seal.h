@@ -10,7 +10,8 @@
 namespace repotxn::wal {
 
 // Cuts the file behind its last valid entry, and makes all before that durable, so that another
-// segment can continue it. Needs no free space. Updates `segment`, which is the scan of `path`.
+// segment can continue it. That erases an end mark. Needs no free space. Updates `segment`, which
+// is the scan of `path`.
 //
 // Only the header and the last group can be unsynced. An earlier sync of them may have failed, so
 // they are written again. A crash leaves each sector old or new, and the two differ only in the
