@@ -105,6 +105,8 @@ class FilesImage final : public RefImage {
   const RefBackend& backend() const override { return FilesBackend(); }
   ObjectFormat object_format() const override { return packed_->format(); }
   size_t bulk_size() const override { return packed_->size(); }
+  size_t bulk_bytes() const override { return packed_->MemoryBytes(); }
+  std::optional<BulkSummary> summary() const override { return packed_->summary(); }
   size_t packed_bytes() const override { return packed_->content().size(); }
   bool IsPeelingKnown() const override {
     return packed_->empty() || packed_->peeling() == Peeling::kFully;
@@ -224,12 +226,13 @@ class FilesRefBackend final : public RefBackend {
     return kTraits;
   }
 
-  absl::StatusOr<std::shared_ptr<const RefImage>> Load(storage::FileSystem& fs,
-                                                       const storage::StorePath& repository,
-                                                       ObjectFormat format) const override {
+  absl::StatusOr<std::shared_ptr<const RefImage>> LoadImage(
+      storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format,
+      const std::optional<BulkSummary>& known) const override {
     auto content = storage::ReadOrEmpty(fs, repository / kPackedRefsPath, kPackedRefsBytesMax);
     REPOTXN_RETURN_IF_ERROR(content.status());
-    REPOTXN_ASSIGN_OR_RETURN(PackedRefs packed, PackedRefs::Parse(*std::move(content), format));
+    REPOTXN_ASSIGN_OR_RETURN(PackedRefs packed,
+                             PackedRefs::Parse(*std::move(content), format, known));
     RefImage::Singles loose;
     RefImage::Faults faults;
     REPOTXN_RETURN_IF_ERROR(ReadSingles(fs, repository, format, &loose, &faults));

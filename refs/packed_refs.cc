@@ -33,6 +33,7 @@
 #include "refs/ref_error.h"
 #include "refs/ref_name.h"
 #include "storage/base/check.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
@@ -41,6 +42,11 @@ namespace {
 constexpr absl::string_view kHeaderStart = "# pack-refs with:";
 
 size_t HexDigits(ObjectFormat format) { return 2 * ObjectIdBytes(format); }
+
+// The same bytes are malformed in the other object format.
+uint64_t ChecksumOfPacked(absl::string_view content, ObjectFormat format) {
+  return storage::Xxh3(content) + HexDigits(format);
+}
 
 absl::Status DamagedAt(uint64_t line, absl::string_view rule) {
   return RefFileDamageError(
@@ -75,7 +81,7 @@ class PackedRefsParser {
     refs_.content_ = std::move(content);
   }
 
-  absl::StatusOr<PackedRefs> Parse() {
+  absl::StatusOr<PackedRefs> Parse(const std::optional<BulkSummary>& known) {
     const absl::string_view content = refs_.content_;
     if (content.size() > static_cast<uint64_t>(kPackedRefsBytesMax)) {
       return absl::OutOfRangeError("packed-refs is too large to index");
@@ -86,6 +92,11 @@ class PackedRefsParser {
       return DamagedAt(static_cast<uint64_t>(newlines) + 1, "last line has no newline");
     }
     refs_.peeling_ = Peeling::kUnknown;
+    refs_.summary_.checksum = ChecksumOfPacked(content, refs_.format_);
+    if (known && known->checksum == refs_.summary_.checksum) {
+      REPOTXN_RETURN_IF_ERROR(IndexLines(known->digest));
+      return std::move(refs_);
+    }
     refs_.lines_.reserve(content.size() / (HexDigits(refs_.format_) + 24));
     for (size_t begin = 0; begin < content.size();) {
       const size_t end = content.find('\n', begin);
@@ -98,6 +109,25 @@ class PackedRefsParser {
   }
 
  private:
+  // For a file that is known to be well-formed and sorted.
+  absl::Status IndexLines(const RefDigest& digest) {
+    const absl::string_view content = refs_.content_;
+    const size_t digits = HexDigits(refs_.format_);
+    refs_.summary_.digest = digest;
+    refs_.lines_.reserve(std::min<size_t>(digest.count, content.size() / digits));
+    size_t begin = 0;
+    if (content.front() == '#') {
+      begin = content.find('\n') + 1;
+      line_ = 1;
+      REPOTXN_RETURN_IF_ERROR(TakeHeader(content.substr(0, begin - 1)));
+    }
+    for (; begin + digits < content.size(); begin = content.find('\n', begin + digits) + 1) {
+      if (content[begin] != '^') refs_.lines_.push_back(static_cast<uint32_t>(begin));
+    }
+    REPOTXN_DCHECK(begin == content.size() && refs_.lines_.size() == digest.count);
+    return absl::OkStatus();
+  }
+
   absl::Status TakeLine(absl::string_view line, size_t offset) {
     if (line.empty()) return DamagedAt(line_, "empty line");
     if (line.front() == '#') return TakeHeader(line);
@@ -140,9 +170,8 @@ class PackedRefsParser {
     if (line.size() <= digits + 1 || line[digits] != ' ') {
       return DamagedAt(line_, "line that is no ref");
     }
-    if (!OidOfHex(line.substr(0, digits), refs_.format_)) {
-      return DamagedAt(line_, "malformed object id");
-    }
+    const std::optional<ObjectId> oid = OidOfHex(line.substr(0, digits), refs_.format_);
+    if (!oid) return DamagedAt(line_, "malformed object id");
     const absl::string_view name = line.substr(digits + 1);
     if (name == kHeadText || FindRefNameFault(name)) {
       return DamagedAt(line_, "malformed ref name");
@@ -155,6 +184,7 @@ class PackedRefsParser {
       }
     }
     refs_.lines_.push_back(static_cast<uint32_t>(offset));
+    refs_.summary_.digest.AddObject(name, oid->bytes());
     last_name_ = name;
     may_be_peeled_ = true;
     return absl::OkStatus();
@@ -188,8 +218,9 @@ class PackedRefsParser {
   absl::string_view last_name_;  // into refs_.content_, which does not move while parsing
 };
 
-absl::StatusOr<PackedRefs> PackedRefs::Parse(std::string content, ObjectFormat format) {
-  return PackedRefsParser(std::move(content), format).Parse();
+absl::StatusOr<PackedRefs> PackedRefs::Parse(std::string content, ObjectFormat format,
+                                             const std::optional<BulkSummary>& known) {
+  return PackedRefsParser(std::move(content), format).Parse(known);
 }
 
 absl::StatusOr<PackedRefs> PackedRefs::FromEdit(PackedRefsEdit edit, ObjectFormat format) {
@@ -201,6 +232,8 @@ absl::StatusOr<PackedRefs> PackedRefs::FromEdit(PackedRefsEdit edit, ObjectForma
   refs.content_ = std::move(edit.content);
   refs.lines_ = std::move(edit.lines);
   refs.peeling_ = edit.peeling;
+  refs.summary_ = {ChecksumOfPacked(refs.content_, format), edit.digest};
+  REPOTXN_DCHECK(refs.size() == edit.digest.count);
   return refs;
 }
 

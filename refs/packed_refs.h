@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "refs/ref_digest.h"
 #include "refs/ref_value.h"
 #include "storage/object_id.h"
 #include "wal/operation.h"
@@ -66,8 +67,9 @@ class PackedRefs {
   // `sorted`. Refused with kDataLoss and the line (RefFileDamageDetail): two lines of one name, a
   // file that claims `sorted` and is not, a missing last newline, a malformed name, id or header, a
   // peeled line without a ref, another comment line. kOutOfRange above kPackedRefsBytesMax. An
-  // empty file has no refs.
-  static absl::StatusOr<PackedRefs> Parse(std::string content, ObjectFormat format);
+  // empty file has no refs. If `known` is the summary() of these bytes, their lines are only indexed.
+  static absl::StatusOr<PackedRefs> Parse(std::string content, ObjectFormat format,
+                                          const std::optional<BulkSummary>& known = std::nullopt);
   // What Parse() would make of an edit that changed something, without reading it again.
   static absl::StatusOr<PackedRefs> FromEdit(PackedRefsEdit edit, ObjectFormat format);
 
@@ -77,6 +79,8 @@ class PackedRefs {
   Peeling peeling() const { return peeling_; }
   // The file's bytes.
   const std::string& content() const { return content_; }
+  // Nothing if the file is not sorted.
+  std::optional<BulkSummary> summary() const { return in_file_order_ ? std::optional(summary_) : std::nullopt; }
   // Bytes held.
   size_t MemoryBytes() const { return content_.capacity() + lines_.capacity() * sizeof(uint32_t); }
 
@@ -97,6 +101,7 @@ class PackedRefs {
 
   std::string content_;
   std::vector<uint32_t> lines_;  // offset of each ref's line, in order of names
+  BulkSummary summary_;
   ObjectFormat format_;
   Peeling peeling_ = Peeling::kFully;
   bool in_file_order_ = true;  // lines_ ascends: runs of lines can be copied as they are
@@ -108,9 +113,10 @@ absl::string_view PackedRefsHeader(Peeling peeling);
 struct PackedRefsEdit {
   bool changed = false;  // false: the file on disk already says this
   std::string content;   // the whole new file; empty when nothing changed
-  // For PackedRefs::FromEdit(): where the refs of `content` begin, and what its header says.
+  // For PackedRefs::FromEdit(): where the refs of `content` begin, what its header says, and their digest.
   std::vector<uint32_t> lines = {};
   Peeling peeling = Peeling::kFully;
+  RefDigest digest = {};
 };
 
 // The file after setting and removing named lines; what is not named keeps its bytes, a removed ref

@@ -45,7 +45,7 @@ absl::Status CheckEdit(absl::Span<const wal::PackedRef> set, absl::Span<const st
 
 class PackedRefsMerger {
  public:
-  explicit PackedRefsMerger(const PackedRefs& packed) : packed_(packed) {}
+  explicit PackedRefsMerger(const PackedRefs& packed) : packed_(packed), digest_(packed.summary_.digest) {}
 
   PackedRefsEdit Merge(absl::Span<const wal::PackedRef> set, absl::Span<const std::string> remove) {
     for (const wal::PackedRef& ref : set) ConsiderSet(ref);
@@ -65,7 +65,7 @@ class PackedRefsMerger {
       next = step.position + (step.replaces ? 1 : 0);
     }
     CopyRun(next, packed_.size());
-    return PackedRefsEdit{true, std::move(out_), std::move(lines_), peeling};
+    return PackedRefsEdit{true, std::move(out_), std::move(lines_), peeling, digest_};
   }
 
  private:
@@ -83,7 +83,9 @@ class PackedRefsMerger {
     if (is_there) {
       const PackedRefs::Entry entry = packed_.At(position);
       if (entry.oid.bytes() == ref.oid && entry.peeled.bytes() == ref.peeled) return;
+      digest_.Replace(ref.name, entry.value(), RefValue::Absent());
     }
+    digest_.AddObject(ref.name, ref.oid);
     bytes_added_ += 2 * (ref.oid.size() + ref.peeled.size()) + ref.name.size() + 4;
     steps_.push_back(Step{&ref.name, &ref, position, is_there});
   }
@@ -91,6 +93,7 @@ class PackedRefsMerger {
   void ConsiderRemove(const std::string& name) {
     const size_t position = packed_.LowerBound(name);
     if (position == packed_.size() || packed_.NameAt(position) != name) return;
+    digest_.Replace(name, packed_.At(position).value(), RefValue::Absent());
     steps_.push_back(Step{&name, nullptr, position, true});
   }
 
@@ -147,6 +150,7 @@ class PackedRefsMerger {
   }
 
   const PackedRefs& packed_;
+  RefDigest digest_;
   std::vector<Step> steps_;
   size_t bytes_added_ = 0;
   std::string out_;

@@ -42,11 +42,11 @@ absl::StatusOr<const RefBackend*> RefBackend::Detect(storage::FileSystem& fs,
   return has_stubs ? &ReftableBackend() : &FilesBackend();
 }
 
-absl::StatusOr<std::shared_ptr<const RefImage>> LoadRefImage(storage::FileSystem& fs,
-                                                             const storage::StorePath& repository,
-                                                             ObjectFormat format) {
+absl::StatusOr<std::shared_ptr<const RefImage>> LoadRefImage(
+    storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format,
+    const std::optional<BulkSummary>& known) {
   REPOTXN_ASSIGN_OR_RETURN(const RefBackend* const backend, RefBackend::Detect(fs, repository));
-  REPOTXN_ASSIGN_OR_RETURN(auto image, backend->Load(fs, repository, format));
+  REPOTXN_ASSIGN_OR_RETURN(auto image, backend->Load(fs, repository, format, known));
   const std::string head(kHeadText);
   if (image->singles().contains(head) || image->faults().contains(head)) return image;
   // A reftable repository without both stubs must not pass for an empty one and take updates.

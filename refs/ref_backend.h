@@ -9,6 +9,7 @@
 #define REPOTXN_REFS_REF_BACKEND_H_
 
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "absl/functional/function_ref.h"
@@ -56,10 +57,13 @@ class RefBackend {
   bool Owns(absl::string_view path) const { return OwnerOf(path) == this; }
 
   // Reads all refs. Damage to single refs is in the image's faults; kDataLoss
-  // (RefFileDamageDetail) if it can affect any ref. Otherwise the file system's errors.
-  virtual absl::StatusOr<std::shared_ptr<const RefImage>> Load(storage::FileSystem& fs,
-                                                               const storage::StorePath& repository,
-                                                               ObjectFormat format) const = 0;
+  // (RefFileDamageDetail) if it can affect any ref. Otherwise the file system's errors. `known`,
+  // the summary of any earlier image, affects only the cost.
+  absl::StatusOr<std::shared_ptr<const RefImage>> Load(
+      storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format,
+      const std::optional<BulkSummary>& known = std::nullopt) const {
+    return LoadImage(fs, repository, format, known);
+  }
 
   // Makes `content` the refs of the directory, in this format, and removes what other backends have
   // left there. The directory may be in any format, or half converted. After an error or a crash it
@@ -71,12 +75,16 @@ class RefBackend {
 
  protected:
   ~RefBackend() = default;
+
+  virtual absl::StatusOr<std::shared_ptr<const RefImage>> LoadImage(
+      storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format,
+      const std::optional<BulkSummary>& known) const = 0;
 };
 
 // Loads the refs of a repository with its backend.
-absl::StatusOr<std::shared_ptr<const RefImage>> LoadRefImage(storage::FileSystem& fs,
-                                                             const storage::StorePath& repository,
-                                                             ObjectFormat format);
+absl::StatusOr<std::shared_ptr<const RefImage>> LoadRefImage(
+    storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format,
+    const std::optional<BulkSummary>& known = std::nullopt);
 // An image without any ref, not even HEAD.
 std::shared_ptr<const RefImage> EmptyRefImage(ObjectFormat format);
 

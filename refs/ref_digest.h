@@ -34,6 +34,15 @@ struct RefDigest {
   friend bool operator==(const RefDigest&, const RefDigest&) = default;
 };
 
+// Says that a file with this checksum is well-formed, and that its refs have this digest. That is a
+// fact about bytes, so a summary can be useless but never out of date.
+struct BulkSummary {
+  uint64_t checksum = 0;
+  RefDigest digest;
+
+  friend bool operator==(const BulkSummary&, const BulkSummary&) = default;
+};
+
 }  // namespace repotxn::refs
 
 #endif  // REPOTXN_REFS_REF_DIGEST_H_

@@ -26,8 +26,9 @@ void RefImage::Walk(absl::string_view prefix, absl::string_view from, Visitor vi
                walk_bulk, visit);
 }
 
-RefDigest RefImage::Digest() const {
-  RefDigest digest = DigestBulk();
+RefDigest RefImage::Digest(bool trusts_summary) const {
+  const std::optional<BulkSummary> known = trusts_summary ? summary() : std::nullopt;
+  RefDigest digest = known ? known->digest : DigestBulk();
   for (const auto& [name, value] : *singles_) digest.Replace(name, FindInBulk(name), value);
   for (const auto& [name, fault] : faults_) digest.Replace(name, Find(name), RefValue());
   return digest;

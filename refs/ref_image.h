@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -72,8 +73,12 @@ class RefImage {
   virtual bool IsPeelingKnown() const = 0;
   // An upper bound on the number of refs in the bulk.
   virtual size_t bulk_size() const = 0;
-  // Of all refs that Read() gives, HEAD included. Takes time in proportion to their number.
-  RefDigest Digest() const;
+  // The memory that the bulk takes.
+  virtual size_t bulk_bytes() const = 0;
+  // What makes the next load of the same bulk cheaper, if the backend has such a thing.
+  virtual std::optional<BulkSummary> summary() const { return std::nullopt; }
+  // Of all refs that Read() gives, HEAD included. It hashes each of them, unless `trusts_summary`.
+  RefDigest Digest(bool trusts_summary = false) const;
   // A file of the directory that does not have what this image shows, or "" if there is none. Of a
   // file above `bytes_max`, only the size is compared. Errors: those of the file system.
   virtual absl::StatusOr<std::string> FindChangedFile(storage::FileSystem& fs,

@@ -179,6 +179,11 @@ class ReftableImage final : public RefImage {
     for (const NamedTable& each : stack_.tables()) records += each.table->layout().ref_records;
     return records;
   }
+  size_t bulk_bytes() const override {
+    size_t bytes = 0;
+    for (const NamedTable& each : stack_.tables()) bytes += each.table->bytes().capacity();
+    return bytes;
+  }
 
   bool WalkBulkAsText(absl::string_view prefix, TextVisitor visit) const override {
     constexpr char kDigits[] = "0123456789abcdef";
@@ -298,9 +303,9 @@ class ReftableRefBackend final : public RefBackend {
     return kTraits;
   }
 
-  absl::StatusOr<std::shared_ptr<const RefImage>> Load(storage::FileSystem& fs,
-                                                       const storage::StorePath& repository,
-                                                       ObjectFormat format) const override {
+  absl::StatusOr<std::shared_ptr<const RefImage>> LoadImage(
+      storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format,
+      const std::optional<BulkSummary>& /*known*/) const override {
     REPOTXN_ASSIGN_OR_RETURN(Stack stack, Stack::Load(fs, repository, format));
     // Every repository has a HEAD, so the stack has lost tables, and other refs with them.
     if (stack.Find(kHeadText).kind == Record::Kind::kDeletion) {

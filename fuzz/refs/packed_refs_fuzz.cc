@@ -35,6 +35,9 @@ void RunOne(const std::string& content, ObjectFormat format) {
   if (invalid.empty() != (kept == content) || (first.ok() && !invalid.empty())) std::abort();
   if (!first.ok()) return;
   const std::vector<repotxn::wal::PackedRef> refs = RefsOf(*first);
+  // Indexing by the summary finds what parsing does.
+  const auto known = PackedRefs::Parse(content, format, first->summary());
+  if (!known.ok() || RefsOf(*known) != refs || known->peeling() != first->peeling()) std::abort();
   // Setting every line to what it is changes nothing.
   const auto same = EditPackedRefs(*first, refs, {});
   if (!same.ok() || same->changed) std::abort();
@@ -59,6 +62,7 @@ void RunOne(const std::string& content, ObjectFormat format) {
   // The index that an edit makes is the one that parsing finds.
   const auto indexed = PackedRefs::FromEdit(*less, format);
   if (!indexed.ok() || RefsOf(*indexed) != rest || indexed->peeling() != third->peeling()) std::abort();
+  if (indexed->summary() != third->summary()) std::abort();
   if (RefsOf(*PackedRefs::FromEdit(*written, format)) != refs) std::abort();
 }
 

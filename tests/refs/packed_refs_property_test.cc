@@ -72,6 +72,10 @@ TEST_F(PackedRefsEditTest, RandomEditsAgreeWithAMapOfNames) {
       const auto packed = PackedRefs::Parse(content, ObjectFormat::kSha1);
       ASSERT_OK(packed);
       ASSERT_NO_FATAL_FAILURE(ExpectEqual(*packed, model));
+      const auto known = PackedRefs::Parse(content, ObjectFormat::kSha1, packed->summary());
+      ASSERT_NO_FATAL_FAILURE(ExpectEqual(*known, model));
+      ASSERT_EQ(known->peeling(), packed->peeling());
+      ASSERT_EQ(known->summary(), packed->summary());
 
       Model next = model;
       std::map<std::string, wal::PackedRef> set;
@@ -101,7 +105,11 @@ TEST_F(PackedRefsEditTest, RandomEditsAgreeWithAMapOfNames) {
       model = next;
       if (!edit->changed) continue;
       const auto indexed = PackedRefs::FromEdit(*edit, packed->format());
-      const auto parsed = PackedRefs::Parse(content, packed->format());
+      const auto parsed = PackedRefs::Parse(content, packed->format(), packed->summary());
+      RefDigest digest;
+      for (const auto& [name, numbers] : model) digest.AddObject(name, OidBytes(numbers.first));
+      ASSERT_EQ(parsed->summary().value().digest, digest);
+      ASSERT_EQ(indexed->summary(), parsed->summary());
       ASSERT_EQ(indexed->size(), parsed->size());
       ASSERT_EQ(indexed->peeling(), parsed->peeling());
       for (size_t at = 0; at < parsed->size(); ++at) {

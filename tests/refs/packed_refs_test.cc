@@ -57,6 +57,21 @@ class PackedRefsTest : public ::testing::Test {
   }
 };
 
+TEST_F(PackedRefsTest, TheSummaryOfOtherBytesChangesNothing) {
+  const std::string content = kHeader + Line(1, "refs/heads/a") + Line(2, "refs/tags/b") + Peeled(3);
+  const std::optional<BulkSummary> known = Parsed(content).summary();
+  ASSERT_TRUE(known.has_value());
+  EXPECT_THAT(PackedRefs::Parse(content, ObjectFormat::kSha256, known), StatusIs(absl::StatusCode::kDataLoss));
+  for (size_t bit = 0; bit < 8 * content.size(); ++bit) {
+    std::string changed = content;
+    changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << bit % 8));
+    const auto with = PackedRefs::Parse(changed, ObjectFormat::kSha1, known);
+    const auto without = PackedRefs::Parse(changed, ObjectFormat::kSha1);
+    ASSERT_EQ(with.status(), without.status());
+    ASSERT_TRUE(!with.ok() || with->summary() == without->summary());
+  }
+}
+
 TEST_F(PackedRefsTest, ReadsRefsWithTheirPeeledIds) {
   const PackedRefs packed =
       Parsed(kHeader + Line(1, "refs/heads/a") + Line(2, "refs/tags/t") + Peeled(3));
