@@ -18,6 +18,7 @@ namespace repotxn::scenario {
 
 inline constexpr absl::Time kScenarioEpoch = absl::FromUnixSeconds(1'700'000'000);
 inline constexpr absl::Duration kUndeleteRetention = absl::Hours(1);
+inline constexpr absl::Duration kUnusedRepositoriesKept = absl::Seconds(30);
 inline constexpr absl::Duration kIdleLease = absl::Hours(12);
 inline constexpr absl::Duration kOutcomeRetention = absl::Hours(24);
 inline constexpr absl::Duration kGracePeriod = absl::Hours(1);

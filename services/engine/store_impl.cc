@@ -231,7 +231,10 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
        .keeps_rows = !role_->is_replica() || root_.format_level() >= wal::kInventoryFormatLevel,
        .changed_ref_files =
            std::bind_front(&FileChecksums::ChangedRefFiles, applier_->checksums_or_hints()),
-       .before_first_use = std::bind_front(&AlternatesWriter::Repair, applier_->alternates())}));
+       .before_first_use = std::bind_front(&AlternatesWriter::Repair, applier_->alternates()),
+       .summary_of = std::bind_front(&FileChecksums::SummaryOf, applier_->checksums_or_hints()),
+       .note_summary =
+           std::bind_front(&FileChecksums::NoteSummary, applier_->checksums_or_hints())}));
   REPOTXN_ASSIGN_OR_RETURN(auto set_aside,
                            LoadTail(*state_, *applier_, *log, tail.last, &recovery_report_));
   // In a cluster, another node may have committed what this node's log does not have yet.

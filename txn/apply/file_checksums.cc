@@ -14,12 +14,17 @@
 #include "txn/format/damage.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
+#include "wal/format/byte_order.h"
 
 namespace repotxn::txn {
 namespace {
 
 std::string ChecksumKey(const RepositoryId& id, absl::string_view path) {
   return absl::StrCat(kFileChecksumPrefix, id.bytes(), path);
+}
+
+std::string SummaryKey(const RepositoryId& id) {
+  return absl::StrCat(kFileChecksumPrefix, "refs/", id.bytes());
 }
 
 std::string ChecksumValue(absl::string_view content) {
@@ -99,20 +104,37 @@ void FileChecksums::NotePurged(const RepositoryId& id) {
   purged_.insert(id);
 }
 
+void FileChecksums::NoteSummary(const RepositoryId& id, const refs::BulkSummary& summary) {
+  std::string value;
+  for (const uint64_t field : {summary.checksum, summary.digest.sum, summary.digest.count}) {
+    wal::Append64(field, &value);
+  }
+  const storage::MutexLock lock(&mutex_);
+  unstored_.insert_or_assign(SummaryKey(id), std::move(value));
+}
+
+std::optional<refs::BulkSummary> FileChecksums::SummaryOf(const RepositoryId& id) {
+  const std::string value = ValueOf(SummaryKey(id)).value_or("");
+  if (value.size() != 3 * sizeof(uint64_t)) return std::nullopt;
+  return refs::BulkSummary{wal::Load64(value, 0), {wal::Load64(value, 8), wal::Load64(value, 16)}};
+}
+
 absl::StatusOr<bool> FileChecksums::Matches(const RepositoryId& id, absl::string_view path,
                                             absl::string_view content) {
   if (are_hints_) return true;
-  const std::string key = ChecksumKey(id, path);
-  const std::string value = ChecksumValue(content);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string known, ValueOf(ChecksumKey(id, path)));
+  return known.empty() || known == ChecksumValue(content);
+}
+
+absl::StatusOr<std::string> FileChecksums::ValueOf(const std::string& key) {
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = unstored_.find(key);
-    if (found != unstored_.end()) return found->second.empty() || found->second == value;
+    if (found != unstored_.end()) return found->second;
   }
-  const absl::StatusOr<std::string> stored = metadata_->Get(key);
-  if (absl::IsNotFound(stored.status())) return true;
-  REPOTXN_RETURN_IF_ERROR(stored.status());
-  return *stored == value;
+  absl::StatusOr<std::string> stored = metadata_->Get(key);
+  if (absl::IsNotFound(stored.status())) return std::string();
+  return stored;
 }
 
 absl::StatusOr<FileChecksums::Checksums> FileChecksums::Recorded(const RepositoryId& id) {
@@ -224,6 +246,7 @@ absl::Status FileChecksums::AddRows(wal::Lsn applied, storage::MetadataBatch* ba
     REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
     const storage::MutexLock lock(&mutex_);
     for (const auto& [key, value] : recorded) unstored_[key].clear();
+    unstored_[SummaryKey(id)].clear();
     purged_.erase(id);
   }
   batch->Put(kFileChecksumPrefix, absl::StrCat(applied.value()));

@@ -6,6 +6,9 @@
 // are local and disposable. They are dropped if a version that does not maintain them has moved the
 // applied position.
 //
+// The row "m/sum/refs/<id>" has the newest refs::BulkSummary of a repository with many refs: its
+// checksum, sum and count, of 8 bytes each, little endian. Release 0.8.0 ignores it.
+//
 // Thread-safe. Calls for one repository are ordered by its latch, or precede its first use. The
 // arguments of the constructor must outlive the object.
 #ifndef REPOTXN_TXN_FILE_CHECKSUMS_H_
@@ -17,6 +20,7 @@
 #include <string>
 #include <vector>
 
+#include "refs/ref_digest.h"
 #include "refs/ref_directory.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
@@ -49,6 +53,9 @@ class FileChecksums {
   // `directory` and everything below it.
   absl::Status NoteTreeRemoved(const RepositoryId& id, absl::string_view directory);
   void NotePurged(const RepositoryId& id);
+  void NoteSummary(const RepositoryId& id, const refs::BulkSummary& summary);
+  // Nothing if there is none, or its row cannot be read.
+  std::optional<refs::BulkSummary> SummaryOf(const RepositoryId& id);
   // False if the file is known to have had other content.
   absl::StatusOr<bool> Matches(const RepositoryId& id, absl::string_view path,
                                absl::string_view content);
@@ -81,6 +88,8 @@ class FileChecksums {
   // By row key. An empty value stands for a removed file.
   using Checksums = std::map<std::string, std::string>;
 
+  // Empty if there is none.
+  absl::StatusOr<std::string> ValueOf(const std::string& key);
   absl::StatusOr<Checksums> Recorded(const RepositoryId& id);
   absl::Status ReadDirectory(const storage::StorePath& directory, const std::string& key,
                              Checksums* found);

@@ -430,6 +430,15 @@ void StorePacks::Close(const RepositoryId& id, absl::string_view name) {
   open_packs_->Drop(layout::PackFile(id, name, ""));
 }
 
+void StorePacks::CloseAll(const RepositoryId& id) {
+  std::vector<std::shared_ptr<const objects::ListedPack>> live;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const auto& [name, record] : Get(id)->live()) live.push_back(record.pack);
+  }
+  for (const auto& pack : live) open_packs_->Drop(pack->stem);
+}
+
 void StorePacks::CloseUnused(wal::Lsn oldest) {
   std::vector<std::shared_ptr<const objects::ListedPack>> unused;
   {

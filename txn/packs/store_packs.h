@@ -107,6 +107,8 @@ class StorePacks {
   void SetFault(const RepositoryId& id, absl::Status fault);
   // The files of a pack were unlinked or replaced, and an open descriptor would keep their space.
   void Close(const RepositoryId& id, absl::string_view name);
+  // Closes the repository's live packs. Their next reader opens them again.
+  void CloseAll(const RepositoryId& id);
   // Closes the packs of the repositories that nobody uses, and forgets what a listing would tell
   // the snapshots from `oldest` on.
   void CloseUnused(wal::Lsn oldest);

@@ -21,6 +21,10 @@ namespace {
 
 // Each replaced pack that stays in its directory slows the pushes and merges there.
 constexpr int64_t kPacksBehindJobsMax = 32;
+// A repository counts as unused after one or two such periods.
+constexpr absl::Duration kUnusedPeriodMax = absl::Seconds(30);
+// The memory for unused repositories. It holds about two million refs, or 20,000 small repositories.
+constexpr int64_t kUnusedRepositoriesBytesMax = 128 << 20;
 
 absl::Status TooOld(wal::Lsn snapshot, wal::Lsn oldest_known) {
   locks::CheckResult result;
@@ -73,12 +77,13 @@ void MemoryLimiter::TrimToOldestReader() {
 
 void MemoryLimiter::CloseUnusedRepositories() {
   const absl::Duration now = root_->clock()->Monotonic();
-  if (now < closed_unused_at_ + root_->options().unused_repositories_kept) return;
+  const absl::Duration kept = root_->options().unused_repositories_kept;
+  if (now < closed_unused_at_ + std::min(kept, kUnusedPeriodMax)) return;
   closed_unused_at_ = now;
   if (const absl::Status stored = state_->StoreInventories(); !stored.ok()) {
     storage::LogWarning(absl::StrCat("repositories stay open until their inventories are stored: ", stored.message()));
   }
-  state_->repositories()->CloseUnused();
+  state_->repositories()->CloseUnused(now, now - kept, kUnusedRepositoriesBytesMax);
   state_->packs().CloseUnused(state_->registry()->OldestReader());
 }
 

@@ -7,6 +7,7 @@
 #include "refs/ref_backend.h"
 #include "refs/ref_error.h"
 #include "refs/reftable/stack.h"
+#include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
@@ -77,9 +78,9 @@ absl::StatusOr<std::vector<FileDamage>> CompareItems(storage::FileSystem& fs,
   return damage;
 }
 
-std::vector<FileDamage> CompareRefs(const refs::RefImage& image,
-                                    const ExpectedDirectory& expected) {
-  refs::RefDigest found = image.Digest();
+std::vector<FileDamage> CompareRefs(const refs::RefImage& image, const ExpectedDirectory& expected,
+                                    RefComparison comparison) {
+  refs::RefDigest found = image.Digest(/*trusts_summary=*/comparison != RefComparison::kEachRef);
   for (const auto& [name, value] : expected.unwritten_refs) {
     found.Replace(name, image.Read(name).value_or(refs::RefValue()), value);
   }
@@ -102,24 +103,29 @@ std::vector<FileDamage> CompareRefs(const refs::RefImage& image,
 
 absl::StatusOr<ComparedDirectory> CompareDirectory(
     storage::FileSystem& fs, const storage::StorePath& directory, ObjectFormat format,
-    const ExpectedDirectory& expected, const KnownRefs& known,
+    const ExpectedDirectory& expected, const KnownRefs& known, RefComparison comparison,
     absl::FunctionRef<std::vector<FileDamage>()> changed_ref_files) {
+  REPOTXN_DCHECK(comparison != RefComparison::kSizes || known.is_right);
   std::shared_ptr<const refs::RefImage> image = known.image;
   std::string changed;
   if (image != nullptr && !known.has_unfinished_batch) {
+    const int64_t bytes_max = comparison == RefComparison::kSizes
+                                  ? kQuickRefFileBytesMax
+                                  : std::numeric_limits<int64_t>::max();
     // Loading tells whether an error is damage.
-    changed = image->FindChangedFile(fs, directory, std::numeric_limits<int64_t>::max())
-                  .value_or(kAllRefs);
+    changed = image->FindChangedFile(fs, directory, bytes_max).value_or(kAllRefs);
   }
   std::vector<FileDamage> damage;
   if (image == nullptr || !changed.empty()) {
-    auto loaded = refs::LoadRefImage(fs, directory, format);
+    auto loaded =
+        refs::LoadRefImage(fs, directory, format,
+                           comparison == RefComparison::kEachRef ? std::nullopt : known.summary);
     if (!loaded.ok()) {
       REPOTXN_ASSIGN_OR_RETURN(damage.emplace_back(), DamageOfUnloadableRefs(loaded.status()));
     }
     image = std::move(loaded).value_or(nullptr);
   }
-  if (image != nullptr) damage = CompareRefs(*image, expected);
+  if (image != nullptr) damage = CompareRefs(*image, expected, comparison);
 
   ComparedDirectory result{{}, image, damage.empty()};
   if (!damage.empty() && image != known.image && (known.is_right || image == nullptr)) {

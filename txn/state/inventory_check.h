@@ -27,6 +27,16 @@ inline constexpr const char* kAllRefs = "refs";
 // This covers `config` and the usual hooks. Larger files are compared when they are read.
 inline constexpr int64_t kComparedContentBytesMax = 16 << 10;
 
+// Reading a larger file for each snapshot would cost more than starting Git, so its size has to do.
+inline constexpr int64_t kQuickRefFileBytesMax = 1 << 20;
+
+// How closely the files that hold many refs are compared.
+enum class RefComparison : uint8_t {
+  kSizes,      // As kChecksums, but large files only by size. The known image must be right.
+  kChecksums,  // Every byte is read, and a summary of those bytes is believed.
+  kEachRef,
+};
+
 // What the directory should hold, taken from one state of the repository.
 struct ExpectedDirectory {
   RepositoryInventory inventory;
@@ -56,7 +66,8 @@ absl::StatusOr<std::vector<FileDamage>> CompareItems(storage::FileSystem& fs,
                                                      const ExpectedDirectory& expected);
 
 // Empty if `image` has the expected refs. Otherwise it names the unreadable ones, or kAllRefs.
-std::vector<FileDamage> CompareRefs(const refs::RefImage& image, const ExpectedDirectory& expected);
+std::vector<FileDamage> CompareRefs(const refs::RefImage& image, const ExpectedDirectory& expected,
+                                    RefComparison comparison = RefComparison::kEachRef);
 
 // The refs that are in memory already.
 struct KnownRefs {
@@ -64,6 +75,7 @@ struct KnownRefs {
   bool is_right = false;                        // It agreed with the inventory.
   // A batch failed half way. The disk may then show anything, and the retry needs this image.
   bool has_unfinished_batch = false;
+  std::optional<refs::BulkSummary> summary = std::nullopt;  // Of any earlier image.
 };
 
 struct ComparedDirectory {
@@ -76,7 +88,7 @@ struct ComparedDirectory {
 // Compares items and refs. If the refs are wrong, `changed_ref_files` may say in which files.
 absl::StatusOr<ComparedDirectory> CompareDirectory(
     storage::FileSystem& fs, const storage::StorePath& directory, ObjectFormat format,
-    const ExpectedDirectory& expected, const KnownRefs& known,
+    const ExpectedDirectory& expected, const KnownRefs& known, RefComparison comparison,
     absl::FunctionRef<std::vector<FileDamage>()> changed_ref_files);
 
 // The kUnavailable for a difference that may only mean that this node's log is behind its disk.

@@ -74,8 +74,17 @@ class InventoryState {
 
   // The next use compares the directory again, and reads the refs anew.
   void Doubt() { is_compared_ = is_image_right_ = false; }
-  void NoteCompared(std::vector<FileDamage> damage, bool is_image_right) {
+  // The next use compares the directory again, but keeps the refs.
+  void Expire() {
+    is_compared_ = false;
+    known_files_.clear();
+  }
+  // Whether the last comparison took large files of refs by their size. That is enough for reads,
+  // which are answered from the image.
+  bool has_unread_refs() const { return has_unread_refs_; }
+  void NoteCompared(std::vector<FileDamage> damage, bool is_image_right, bool has_unread_refs) {
     is_compared_ = true;
+    has_unread_refs_ = has_unread_refs;
     is_image_right_ = is_image_right;
     damage_ = std::move(damage);
   }
@@ -112,6 +121,7 @@ class InventoryState {
   bool is_loaded_ = false;
   bool is_compared_ = false;
   bool is_image_right_ = false;
+  bool has_unread_refs_ = false;
   std::vector<FileDamage> damage_, corrupt_;
 };
 

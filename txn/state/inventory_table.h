@@ -52,6 +52,9 @@ class InventoryTable {
     std::function<std::vector<FileDamage>(const RepositoryId&)> changed_ref_files = nullptr;
     // Repairs what needs no other copy, before a repository's first use. No latch is held.
     std::function<void(const RepositoryId&)> before_first_use = nullptr;
+    // They keep a summary of each repository's refs for its next load. Both or neither are set.
+    std::function<std::optional<refs::BulkSummary>(const RepositoryId&)> summary_of = nullptr;
+    std::function<void(const RepositoryId&, const refs::BulkSummary&)> note_summary = nullptr;
   };
   using Blocked = std::map<RepositoryId, std::vector<FileDamage>>;
 

@@ -25,10 +25,12 @@
 namespace repotxn::txn {
 namespace {
 
-// Reading a larger file for each snapshot would cost more than starting Git, so its size has to do.
-constexpr int64_t kQuickRefFileBytesMax = 1 << 20;
 // Every listing copies the refs that are not written yet, so more than these do not wait for packs.
 constexpr size_t kRefsBehindPacksMax = 1024;
+// Parsing fewer refs costs less than reading the row of their summary.
+constexpr size_t kSummarizedRefsMin = 100;
+// Estimates of the memory for an open repository, and for each loose ref or item of its inventory.
+constexpr size_t kOpenRepositoryBytes = 4096, kOpenItemBytes = 320;
 
 absl::StatusOr<FileState> ReadFileOnDisk(storage::FileSystem& fs, const storage::StorePath& directory, absl::string_view path,
                                          storage::FileInfo* seen = nullptr) {
@@ -85,6 +87,40 @@ std::optional<ClosedRepository> RepositoryState::AsClosed() const {
                           .materialized = versions_.materialized_lsn()};
 }
 
+std::optional<int64_t> RepositoryState::Suspend() {
+  if (!AsClosed()) return std::nullopt;
+  std::shared_ptr<objects::ObjectLookup> objects;  // It ends after the mutex is released.
+  size_t bytes = kOpenRepositoryBytes;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (inventory_.get() == nullptr) return std::nullopt;
+    inventory_.Expire();
+    AnnounceVerdict();
+    objects.swap(objects_);
+    bytes += kOpenItemBytes * inventory_.get()->items().size();
+    if (const auto& disk = versions_.disk()) bytes += disk->bulk_bytes() + kOpenItemBytes * disk->singles().size();
+  }
+  packs_->CloseAll(id_);
+  return static_cast<int64_t>(bytes);
+}
+
+std::optional<refs::BulkSummary> RepositoryState::RecallSummary() {
+  if (summary_) return summary_;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (inventory_.get() == nullptr || inventory_.get()->refs.count < kSummarizedRefsMin) return std::nullopt;
+  }
+  if (inventories_->options().summary_of) summary_ = inventories_->options().summary_of(id_);
+  return summary_;
+}
+
+void RepositoryState::KeepSummary(const refs::RefImage& image) {
+  const std::optional<refs::BulkSummary> summary = image.summary();
+  if (!summary || summary == summary_ || summary->digest.count < kSummarizedRefsMin) return;
+  summary_ = summary;
+  if (inventories_ != nullptr && inventories_->options().note_summary) inventories_->options().note_summary(id_, *summary);
+}
+
 absl::Status RepositoryState::EnsureImage() {
   REPOTXN_RETURN_IF_ERROR(CheckReadable());
   if (Lock(&versions_)->disk() != nullptr) return absl::OkStatus();
@@ -100,7 +136,9 @@ absl::Status RepositoryState::ReloadImage() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.
-  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk, refs::LoadRefImage(*fs_, directory_, format_));
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk,
+                           refs::LoadRefImage(*fs_, directory_, format_, RecallSummary()));
+  KeepSummary(*disk);
   for (const auto& [name, fault] : disk->faults()) {
     // Tables from Git may hold names such as ORIG_HEAD, which a store does not keep.
     if (!absl::IsDataLoss(fault) && !absl::StartsWith(name, "refs/")) continue;
@@ -146,7 +184,8 @@ std::optional<std::pair<wal::Lsn, std::string>> RepositoryState::UnstoredInvento
 }
 
 void RepositoryState::AnnounceVerdict() {
-  access_.store(inventory_.is_writable() ? Allowed::kWrites : inventory_.is_readable() ? Allowed::kReads : Allowed::kNothing);
+  const bool allows_writes = inventory_.is_writable() && !inventory_.has_unread_refs();
+  access_.store(allows_writes ? Allowed::kWrites : inventory_.is_readable() ? Allowed::kReads : Allowed::kNothing);
   const bool was_blocked = std::exchange(is_announced_blocked_, inventory_.is_damaged());
   if (was_blocked && !is_announced_blocked_) ++recoveries_;
   if ((!was_blocked && !is_announced_blocked_) || is_purged_.load()) return;
@@ -177,7 +216,7 @@ absl::Status RepositoryState::CheckAccessLatched(Allowed wanted) {
                             BlockedError(id_, damage.front(), inventories_->options().is_replica));
       }
     }
-    REPOTXN_RETURN_IF_ERROR(CompareLatched().status());
+    REPOTXN_RETURN_IF_ERROR(CompareLatched(wanted == Allowed::kReads ? RefComparison::kSizes : RefComparison::kChecksums).status());
   }
   return absl::OkStatus();
 }
@@ -189,17 +228,19 @@ absl::Status RepositoryState::CheckDirectory() {
   expected->has_packs = false;  // Git fails when it misses an object, but not when it misses a ref or a hook.
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, CompareItems(*fs_, directory_, *expected));
   const auto disk = disk_refs();
-  if (damage.empty() && disk != nullptr && disk->FindChangedFile(*fs_, directory_, kQuickRefFileBytesMax).value_or("?").empty()) {
+  const bool has_unread_refs = Lock(&inventory_)->has_unread_refs();
+  if (damage.empty() && disk != nullptr && !has_unread_refs &&
+      disk->FindChangedFile(*fs_, directory_, kQuickRefFileBytesMax).value_or("?").empty()) {
     return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(CompareLatched().status());
+  REPOTXN_RETURN_IF_ERROR(CompareLatched(RefComparison::kChecksums).status());
   return CheckAccessLatched(Allowed::kReads);
 }
 
 absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareWithInventory() {
   REPOTXN_RETURN_IF_ERROR(LoadInventory());
   const storage::MutexLock latch(&latch_);
-  return CompareLatched();
+  return CompareLatched(RefComparison::kEachRef);
 }
 
 std::optional<ExpectedDirectory> RepositoryState::Expected() const {
@@ -215,7 +256,7 @@ std::optional<ExpectedDirectory> RepositoryState::Expected() const {
   return expected;
 }
 
-absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
+absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched(RefComparison comparison) {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // Both are read before the disk, which may be ahead of an earlier state of the log.
@@ -227,21 +268,24 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
     packs_->Relist(id_);
     return std::vector<FileDamage>();
   }
-  const KnownRefs known = [this] {
+  const KnownRefs known = [this, summary = RecallSummary()] {
     const storage::MutexLock lock(&mutex_);
-    return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch()};
+    return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch(), summary};
   }();
-  REPOTXN_ASSIGN_OR_RETURN(ComparedDirectory found, CompareDirectory(*fs_, directory_, format_, *expected, known, [this] {
+  const bool knows_large_files = known.is_right && std::cmp_greater(known.image->bulk_bytes(), kQuickRefFileBytesMax);
+  if (!knows_large_files) comparison = std::max(comparison, RefComparison::kChecksums);
+  REPOTXN_ASSIGN_OR_RETURN(ComparedDirectory found, CompareDirectory(*fs_, directory_, format_, *expected, known, comparison, [this] {
                              return inventories_->options().changed_ref_files(id_);
                            }));
   if (!found.damage.empty() && !is_conclusive) return NotCaughtUpError();
+  if (found.image != nullptr) KeepSummary(*found.image);
   packs_->Relist(id_);
   const storage::MutexLock lock(&mutex_);
   // What was found says nothing about an inventory that came meanwhile.
   if (starts != inventory_.starts()) return std::vector<FileDamage>();
   if (found.image != nullptr) SetPackedBytes(found.image->packed_bytes());
   if (found.image != known.image) versions_.SetDisk(std::move(found.image));
-  inventory_.NoteCompared(found.damage, found.is_image_right);
+  inventory_.NoteCompared(found.damage, found.is_image_right, /*has_unread_refs=*/comparison == RefComparison::kSizes);
   AnnounceVerdict();
   return std::move(found.damage);
 }
@@ -652,6 +696,7 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
 
 void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
                                   wal::Lsn oldest) {
+  KeepSummary(*disk);
   const storage::MutexLock lock(&mutex_);
   SetPackedBytes(disk->packed_bytes());
   versions_.FinishBatch(batch, std::move(disk), oldest, storage::MutexBreaks(&mutex_));

@@ -52,6 +52,7 @@ namespace repotxn::txn {
 class InventoryTable;
 struct ExpectedDirectory;
 struct RefSelection;
+enum class RefComparison : uint8_t;
 
 // What has to be known of a repository that is not open: the rest is on disk.
 struct ClosedRepository {
@@ -87,6 +88,9 @@ class RepositoryState : public PackCounts {
                   InventoryTable* inventories = nullptr);
   // Nothing while it holds more: versions, a fault, objects that somebody reads.
   std::optional<ClosedRepository> AsClosed() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // For one that stays open although nobody uses it: closes its packs, and has the next use compare the directory again.
+  // Returns roughly the memory that it keeps. Nothing if it holds more (AsClosed()), or has no inventory to compare with.
+  std::optional<int64_t> Suspend() ABSL_LOCKS_EXCLUDED(mutex_);
 
   const RepositoryId& id() const { return id_; }
   wal::PartitionId partition() const { return partition_; }
@@ -243,7 +247,11 @@ class RepositoryState : public PackCounts {
 
   absl::Status CheckAccess(Allowed wanted) ABSL_LOCKS_EXCLUDED(mutex_, latch_);
   absl::Status CheckAccessLatched(Allowed wanted) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::StatusOr<std::vector<FileDamage>> CompareLatched() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<std::vector<FileDamage>> CompareLatched(RefComparison comparison) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  // The summary that is kept for the next load of the refs, and its replacement by that of `image`.
+  std::optional<refs::BulkSummary> RecallSummary() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  void KeepSummary(const refs::RefImage& image) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // Fails if the file at `path` was read from the disk as `found`, and the inventory has another.
   absl::Status CheckFileOnDisk(absl::string_view path, const FileState& found, const storage::FileInfo& info)
       ABSL_LOCKS_EXCLUDED(mutex_);
@@ -290,6 +298,7 @@ class RepositoryState : public PackCounts {
   std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
 
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
+  std::optional<refs::BulkSummary> summary_ ABSL_GUARDED_BY(latch_);
 
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
   RepositoryVersions versions_ ABSL_GUARDED_BY(mutex_);

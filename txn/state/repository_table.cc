@@ -1,5 +1,7 @@
 #include "txn/state/repository_table.h"
 
+#include <algorithm>
+#include <functional>
 #include <optional>
 #include <utility>
 
@@ -33,15 +35,37 @@ std::shared_ptr<RepositoryState> RepositoryTable::Find(const RepositoryId& id) {
   return FindLocked(id);
 }
 
-void RepositoryTable::CloseUnused() {
-  std::vector<std::shared_ptr<RepositoryState>> unused;
+void RepositoryTable::CloseUnused(absl::Duration now, absl::Duration kept_since, int64_t bytes_max) {
+  std::vector<Open> unused;
   {
     const storage::MutexLock lock(&mutex_);
     for (auto& [id, open] : open_) {
-      if (!std::exchange(open.is_used, false) && open.state.use_count() == 1) unused.push_back(open.state);
+      if (std::exchange(open.is_used, false) || open.state.use_count() > 1) {
+        open.used_at = now;
+        open.suspended_bytes.reset();
+      } else {
+        unused.push_back(open);
+      }
     }
   }
-  for (const std::shared_ptr<RepositoryState>& state : unused) CloseIfAtRest(state);
+  std::ranges::sort(unused, std::greater(), [](const Open& open) { return std::pair(open.used_at, open.state->id()); });
+  int64_t room = bytes_max;
+  for (const Open& open : unused) {
+    std::optional<int64_t> bytes;
+    if (open.used_at > kept_since) bytes = open.suspended_bytes ? open.suspended_bytes : Suspend(*open.state);
+    if (bytes && *bytes <= room) {
+      room -= *bytes;
+    } else {
+      CloseIfAtRest(open.state);
+    }
+  }
+}
+
+std::optional<int64_t> RepositoryTable::Suspend(RepositoryState& state) {
+  const std::optional<int64_t> bytes = state.Suspend();
+  const storage::MutexLock lock(&mutex_);
+  if (const auto open = open_.find(state.id()); open != open_.end()) open->second.suspended_bytes = bytes;
+  return bytes;
 }
 
 bool RepositoryTable::IsOpen(const RepositoryId& id) const {

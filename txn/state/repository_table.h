@@ -1,8 +1,8 @@
 // The repositories that are open in memory, by id, and which of them have changes that are not on disk yet.
 //
-// One that nobody uses is closed: its refs, and what is known of its packs, would fill the memory of a server with many
-// repositories. Some sixty bytes are kept, from which it is opened again unnoticed: two states of one repository never live
-// at a time.
+// Those that nobody uses are closed beyond a budget: their refs, and what is known of their packs, would fill the memory of a
+// server with many repositories. Some sixty bytes are kept, from which one is opened again unnoticed: two states of one
+// repository never live at a time.
 //
 // Thread-safe. A RepositoryState stays valid as long as somebody holds its pointer.
 #ifndef REPOTXN_TXN_REPOSITORY_TABLE_H_
@@ -17,6 +17,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/catalogue.h"
@@ -39,8 +40,10 @@ class RepositoryTable {
   // What is remembered of the repository if it was closed. Does not open it.
   std::optional<ClosedRepository> FindClosed(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // Closes what Get() and Find() were not asked for since the last call and nobody holds. Cost: a look at each that is open.
-  void CloseUnused() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Closes what Get() and Find() were not asked for since the last call and nobody holds. Those that were used after
+  // `kept_since` are only suspended, the most recent first, as far as they fit into `bytes_max`. Both times are monotonic.
+  // Cost: a look at each that is open.
+  void CloseUnused(absl::Duration now = {}, absl::Duration kept_since = {}, int64_t bytes_max = 0) ABSL_LOCKS_EXCLUDED(mutex_);
   bool IsOpen(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Closes one repository now, if nobody holds it.
   void CloseIfIdle(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -70,6 +73,8 @@ class RepositoryTable {
   struct Open {
     std::shared_ptr<RepositoryState> state;
     bool is_used = false;
+    absl::Duration used_at{};                  // When CloseUnused() last found it in use.
+    std::optional<int64_t> suspended_bytes{};  // Set if it has been suspended since.
     // As Trim() last saw them.
     wal::Lsn next_trim = wal::Lsn::Max();
     int64_t bytes = 0;
@@ -83,6 +88,8 @@ class RepositoryTable {
   std::vector<std::shared_ptr<RepositoryState>> StatesOf(const Ids& ids) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // `state` must be the only pointer beside that of the table, and not marked as used.
   void CloseIfAtRest(const std::shared_ptr<RepositoryState>& state) ABSL_LOCKS_EXCLUDED(mutex_);
+  // RepositoryState::Suspend(), and a note of its result.
+  std::optional<int64_t> Suspend(RepositoryState& state) ABSL_LOCKS_EXCLUDED(mutex_);
   void Account(Open* open, wal::Lsn next_trim, int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const fs_;

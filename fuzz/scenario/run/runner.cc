@@ -48,6 +48,7 @@ txn::StoreOptions ScenarioOptions() {
   options.loose_refs_max = 1;
   options.direct_pack_refs_min = 2;
   options.undelete_retention = kUndeleteRetention;
+  options.unused_repositories_kept = kUnusedRepositoriesKept;
   options.unreachable_grace = settings.has_grace ? kGracePeriod : absl::ZeroDuration();
   options.ref_history_objects_kept = kHistoryObjectsKept;
   if (settings.has_few_packs) options.overlay_bytes_high = 4 * kFewPacksBytes;

@@ -27,7 +27,7 @@ std::string Session::PerformOnStore(const Call& call) {
     case Verb::kEvict:
       // A repository leaves memory once two rounds in a row have found it unused.
       for (int round = 0; round < 2; ++round) {
-        recorder_.Advance(txn::StoreOptions().unused_repositories_kept);
+        recorder_.Advance(kUnusedRepositoriesKept);
         status.Update(store_.RunBackgroundWork());
       }
       break;

@@ -121,9 +121,9 @@ struct StoreOptions {
   // A transaction that nobody has called for so long, and for which no Git child works, is ended (kAborted) by the
   // background work. Its id is fenced. InfiniteDuration: never.
   absl::Duration idle_lease = absl::Minutes(10);
-  // What is kept in memory of a repository that nobody has used for so long, or up to twice as long, is dropped: its refs above
-  // all. Whoever asks next reads them again.
-  absl::Duration unused_repositories_kept = absl::Seconds(30);
+  // Unused repositories stay in memory, their refs above all, up to 128 MiB together; the least recently used go first. One that
+  // nobody has used for this long goes in any case, within another minute. Whoever asks next reads it again.
+  absl::Duration unused_repositories_kept = absl::InfiniteDuration();
   // How long outcomes of transactions and request ids can be asked for.
   absl::Duration outcome_retention = absl::Hours(24);
   // Period of reconciliation in the background (txn/reconciler.h); zero: none.
