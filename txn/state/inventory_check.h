@@ -46,6 +46,8 @@ struct ExpectedDirectory {
   // Files whose content is compared whatever their size, because they were wrong before.
   std::set<std::string> suspects = {};
   bool has_packs = true;  // False leaves them out.
+  // False leaves out those of Git's sample hooks that are no suspects.
+  bool has_samples = true;
 };
 
 // What is known of a file, on the disk or in a copy. What is unset is not compared.

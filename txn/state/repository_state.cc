@@ -233,7 +233,7 @@ absl::Status RepositoryState::CheckDirectory() {
       disk->FindChangedFile(*fs_, directory_, kQuickRefFileBytesMax).value_or("?").empty()) {
     return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(CompareLatched(RefComparison::kChecksums).status());
+  REPOTXN_RETURN_IF_ERROR(CompareLatched(damage.empty() ? RefComparison::kChecksums : RefComparison::kEachRef).status());
   return CheckAccessLatched(Allowed::kReads);
 }
 
@@ -262,12 +262,14 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched(RefCompa
   // Both are read before the disk, which may be ahead of an earlier state of the log.
   const bool is_conclusive = inventories_ == nullptr || inventories_->is_caught_up();
   const uint64_t starts = Lock(&inventory_)->starts();
-  const std::optional<ExpectedDirectory> expected = Expected();
+  std::optional<ExpectedDirectory> expected = Expected();
   // A comparison is how the store learns that an operator has put files back.
   if (!expected) {
     packs_->Relist(id_);
     return std::vector<FileDamage>();
   }
+  // Sample hooks are most of the files of an imported repository. Nothing runs them, and whoever reads one compares it.
+  expected->has_samples = comparison == RefComparison::kEachRef;
   const KnownRefs known = [this, summary = RecallSummary()] {
     const storage::MutexLock lock(&mutex_);
     return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch(), summary};

@@ -7,6 +7,7 @@
 #include "refs/packed_refs.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/txn/git_store.h"
 #include "tests/txn/reftable_harm.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/state/inventory_table.h"
@@ -299,6 +300,39 @@ TEST_F(FirstUseTest, ALargeFileThatChangedWhileIdleReachesNeitherGitNorAWriter) 
   }
   change_while_idle(right.substr(0, right.rfind('\n', right.size() - 2) + 1));
   EXPECT_THAT(state.CheckReadable(), StatusIs(absl::StatusCode::kDataLoss));
+}
+
+TEST_F(FirstUseTest, AChangedSampleHookIsNoticedByItsReaderAndByAScrub) {
+  const std::string sample = "hooks/update.sample";
+  ASSERT_OK(store()
+                .Run({},
+                     [&](auto& txn) {
+                       return txn.PutFile(id_, sample, {"exit 0\n", 0644});
+                     })
+                .status);
+  Close();
+  disk().Write(sample, "exit 1\n");
+
+  ASSERT_OK(world_.Open(options_));
+  EXPECT_EQ(world_.Read(id_, Branch("main")), World::At(1));
+  EXPECT_THAT(world_.Begin()->ReadFile(id_, sample), StatusIs(absl::StatusCode::kDataLoss));
+  Close();
+  ASSERT_OK(world_.Open(options_));
+  EXPECT_THAT(ScrubFindings(store()), ::testing::HasSubstr(sample));
+  EXPECT_EQ(ReadTag(), "DATA_LOSS");
+}
+
+TEST(SampleHookTest, GitGetsNoChangedOne) {
+  GitStore site;
+  const RepositoryId id = site.Create("r");
+  ASSERT_OK(site.Do([&](auto& txn) {
+    return txn.PutFile(id, "hooks/update.sample", {"exit 0\n", 0644});
+  }));
+  site.Close();
+  site.git().Run(absl::StrCat("echo exit 1 >", GitStore::Directory(id), "/hooks/update.sample"));
+  site.Open();
+
+  EXPECT_THAT(site.store().ReadSnapshot(Path("r")), StatusIs(absl::StatusCode::kDataLoss));
 }
 
 TEST_F(FirstUseTest, ACleanMarkerThatCameBackHidesNoCommit) {
