@@ -1,12 +1,15 @@
 #include "objects/write/line_merge.h"
 
 #include <algorithm>
+#include <array>
+#include <span>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/write/line_diff.h"
+#include "storage/base/check.h"
 
 namespace repotxn::objects {
 namespace {
@@ -38,36 +41,58 @@ class SplitText {
 struct Replacement {
   LineSpan old;
   absl::string_view text;
-
-  bool operator==(const Replacement&) const = default;
+  size_t side = 0;
 };
+
+// Judges the first of `edits` together with all that touch it, directly or through others. Git
+// reports a conflict if the sides have made different texts of those lines.
+LineMergeFailure JudgeOverlap(const SplitText& old, std::span<const Replacement> edits) {
+  REPOTXN_DCHECK(edits.size() >= 2 && edits[0].side != edits[1].side);
+  size_t end = edits[0].old.begin;
+  std::array<size_t, 2> done = {end, end};
+  std::array<std::string, 2> texts;
+  for (const auto& [lines, text, side] : edits) {
+    if (lines.begin > end) break;
+    absl::StrAppend(&texts[side], old.Slice({done[side], lines.begin}), text);
+    done[side] = lines.end;
+    end = std::max(end, lines.end);
+  }
+  for (const size_t side : {0U, 1U}) absl::StrAppend(&texts[side], old.Slice({done[side], end}));
+  return texts[0] == texts[1] ? LineMergeFailure::kDoubt : LineMergeFailure::kConflict;
+}
 
 }  // namespace
 
-std::optional<std::string> MergeLines(absl::string_view base, absl::string_view ours,
-                                      absl::string_view theirs) {
+std::expected<std::string, LineMergeFailure> MergeLines(absl::string_view base,
+                                                        absl::string_view ours,
+                                                        absl::string_view theirs) {
   for (const absl::string_view text : {base, ours, theirs}) {
     // Git may take it for a binary file.
-    if (absl::StrContains(text, '\0')) return std::nullopt;
+    if (absl::StrContains(text, '\0')) return std::unexpected(LineMergeFailure::kDoubt);
   }
   LineNumbers numbers;
   const SplitText old(base, &numbers);
   std::vector<Replacement> all;
-  for (const absl::string_view text : {ours, theirs}) {
-    const SplitText side(text, &numbers);
-    const auto edits = DiffLines(old.lines(), side.lines(), numbers.size());
-    if (!edits) return std::nullopt;
-    for (const LineEdit& edit : *edits) all.push_back({edit.old, side.Slice(edit.fresh)});
+  for (const size_t side : {0U, 1U}) {
+    const SplitText fresh(side == 0 ? ours : theirs, &numbers);
+    const auto edits = DiffLines(old.lines(), fresh.lines(), numbers.size());
+    if (!edits) return std::unexpected(LineMergeFailure::kDoubt);
+    for (const LineEdit& edit : *edits) all.push_back({edit.old, fresh.Slice(edit.fresh), side});
   }
   std::ranges::sort(all, {}, [](const Replacement& each) { return each.old.begin; });
   // What both sides did alike counts once.
-  all.erase(std::unique(all.begin(), all.end()), all.end());
+  const auto is_alike = [](const Replacement& a, const Replacement& b) {
+    return a.old == b.old && a.text == b.text;
+  };
+  all.erase(std::unique(all.begin(), all.end(), is_alike), all.end());
+  // Edits overlap even if they only touch.
+  const auto overlap = std::ranges::adjacent_find(
+      all, [](const Replacement& a, const Replacement& b) { return b.old.begin <= a.old.end; });
+  if (overlap != all.end()) return std::unexpected(JudgeOverlap(old, {overlap, all.end()}));
 
   std::string merged;
   size_t done = 0;
   for (const Replacement& each : all) {
-    // Edits conflict even if they only touch.
-    if (&each != all.data() && each.old.begin <= done) return std::nullopt;
     absl::StrAppend(&merged, old.Slice({done, each.old.begin}), each.text);
     done = each.old.end;
   }

@@ -2,16 +2,23 @@
 #ifndef REPOTXN_OBJECTS_WRITE_LINE_MERGE_H_
 #define REPOTXN_OBJECTS_WRITE_LINE_MERGE_H_
 
-#include <optional>
+#include <cstdint>
+#include <expected>
 #include <string>
 
 #include "absl/strings/string_view.h"
 
 namespace repotxn::objects {
 
-// Returns the text that `git merge` would give, or nothing after a conflict or any doubt.
-std::optional<std::string> MergeLines(absl::string_view base, absl::string_view ours,
-                                      absl::string_view theirs);
+enum class LineMergeFailure : uint8_t {
+  kConflict,  // Every supported version of Git finds one too.
+  kDoubt,     // Only Git can tell.
+};
+
+// Returns the text that `git merge` would give with its default merge driver.
+std::expected<std::string, LineMergeFailure> MergeLines(absl::string_view base,
+                                                        absl::string_view ours,
+                                                        absl::string_view theirs);
 
 }  // namespace repotxn::objects
 

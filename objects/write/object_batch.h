@@ -54,6 +54,8 @@ class ObjectBatch final : public ObjectSource {
   // Whether `link` names an object of that type. Errors: kFailedPrecondition.
   absl::Status CheckLink(const ObjectId& link, ObjectType type);
 
+  // Whether the object was added here, even if the repository has it too.
+  bool Holds(const ObjectId& oid) const { return objects_.Find(oid) != nullptr; }
   PendingObjects Release() && { return std::move(objects_); }
 
  private:

@@ -1,6 +1,5 @@
-// Merge(), Rebase() and MergeBase(). Git merges the trees unless the merge is plainly clean. The
-// commits are written here, into a batch that is staged only if the whole call succeeds.
-#include <optional>
+// Merge(), Rebase() and MergeBase(). A TreeMerger merges the trees. The commits are written here,
+// into a batch that is staged only if the whole call succeeds.
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/read/ancestry.h"
-#include "objects/write/clean_merge.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
@@ -27,7 +25,7 @@ namespace {
 class MergeCall {
  public:
   MergeCall(ActiveTransaction& txn, const RepositoryId& id, ObjectView* view)
-      : txn_(txn), id_(id), view_(view), batch_(view) {}
+      : txn_(txn), view_(view), batch_(view), trees_(txn, id, &batch_) {}
 
   absl::StatusOr<MergeResult> Merge(ObjectId ours, ObjectId theirs, const MergeOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(ours, CommitOf(ours));
@@ -43,11 +41,12 @@ class MergeCall {
                              : MergeResult{MergeOutcome::kNotFastForward};
     }
 
-    MergedTree merged;
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId our_tree, TreeOf(ours));
+    objects::MergedTree merged;
     if (is_fast_forward) {
       REPOTXN_ASSIGN_OR_RETURN(merged.tree, TreeOf(theirs));
     } else {
-      REPOTXN_ASSIGN_OR_RETURN(merged, MergeTrees(ours, theirs, bases));
+      REPOTXN_ASSIGN_OR_RETURN(merged, trees_.Merge(ours, our_tree, theirs, bases));
     }
     if (merged.tree.empty())
       return MergeResult{MergeOutcome::kConflict, {}, std::move(merged.conflicts)};
@@ -57,7 +56,6 @@ class MergeCall {
                            .committer = options.committer.value_or(options.author),
                            .message = options.message};
     if (options.method == MergeMethod::kSquash) {
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId our_tree, TreeOf(ours));
       if (merged.tree == our_tree) return MergeResult{MergeOutcome::kUpToDate, ours};
       commit.parents = {ours};
     }
@@ -71,14 +69,14 @@ class MergeCall {
     REPOTXN_ASSIGN_OR_RETURN(head, CommitOf(head));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId upstream,
                              options.upstream.empty() ? onto : CommitOf(options.upstream));
-    REPOTXN_RETURN_IF_ERROR(PrepareGit());
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch* const scratch, trees_.Scratch());
     // These are the commits that `git rebase` picks, in its order. Each line begins with '=' if
     // the patch is upstream, and otherwise with '+'.
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::GitResult listed,
-        scratch_->Run(scratch_->Command({"rev-list", "--reverse", "--topo-order", "--no-merges",
-                                         "--right-only", "--cherry-mark",
-                                         absl::StrCat(upstream.ToHex(), "...", head.ToHex())})));
+        scratch->Run(scratch->Command({"rev-list", "--reverse", "--topo-order", "--no-merges",
+                                       "--right-only", "--cherry-mark",
+                                       absl::StrCat(upstream.ToHex(), "...", head.ToHex())})));
     Tip tip{onto};
     REPOTXN_ASSIGN_OR_RETURN(tip.tree, TreeOf(onto));
     for (const absl::string_view line : absl::StrSplit(listed.output, '\n', absl::SkipEmpty())) {
@@ -109,27 +107,6 @@ class MergeCall {
     return objects::MustExist(objects::PeelTo(batch_, commit, objects::ObjectType::kTree));
   }
 
-  absl::Status PrepareGit() {
-    REPOTXN_DCHECK(!scratch_);
-    REPOTXN_ASSIGN_OR_RETURN(scratch_, ObjectScratch::Make(txn_, id_, /*reads_history=*/true));
-    trees_.emplace(&txn_.fs(), &*scratch_, &batch_);
-    return absl::OkStatus();
-  }
-
-  absl::StatusOr<MergedTree> MergeTrees(const ObjectId& ours, const ObjectId& theirs,
-                                        const std::vector<ObjectId>& bases) {
-    if (bases.size() == 1) {
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId base_tree, TreeOf(bases.front()));
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId our_tree, TreeOf(ours));
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId their_tree, TreeOf(theirs));
-      REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> tree,
-                               objects::MergeCleanly(batch_, base_tree, our_tree, their_tree));
-      if (tree) return MergedTree{*tree};
-    }
-    REPOTXN_RETURN_IF_ERROR(PrepareGit());
-    return trees_->MergeCommits(ours, theirs, bases);
-  }
-
   // Puts `pick` on top of `*tip`, or drops it. Returns false after a conflict.
   absl::StatusOr<bool> Replay(const ObjectId& pick, bool is_upstream, const RebaseOptions& options,
                               Tip* tip, std::vector<std::string>* conflicts) {
@@ -149,7 +126,8 @@ class MergeCall {
     if (was_empty) {
       commit.tree = tip->tree;
     } else if (base != tip->tree) {
-      REPOTXN_ASSIGN_OR_RETURN(MergedTree merged, trees_->Pick(tip->tree, pick, parent));
+      REPOTXN_ASSIGN_OR_RETURN(objects::MergedTree merged,
+                               trees_.Merge(/*ours=*/{}, tip->tree, pick, commit.parents));
       *conflicts = std::move(merged.conflicts);
       if (merged.tree.empty()) return false;
       if (merged.tree == tip->tree) return true;
@@ -185,12 +163,9 @@ class MergeCall {
   }
 
   ActiveTransaction& txn_;
-  const RepositoryId id_;
   ObjectView* const view_;
   objects::ObjectBatch batch_;
-  // PrepareGit() sets these.
-  std::optional<ObjectScratch> scratch_;
-  std::optional<TreeMerger> trees_;
+  TreeMerger trees_;
 };
 
 absl::StatusOr<MergeResult> RunMergeCall(

@@ -2,16 +2,20 @@
 
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <set>
+#include <string>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/read/object_links.h"
+#include "objects/read/object_reader.h"
 #include "objects/read/tree_zip.h"
 #include "objects/write/merge_output.h"
 #include "objects/write/special_files.h"
+#include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 
@@ -72,8 +76,8 @@ absl::Status CheckGitmodulesOf(objects::ObjectSource& source, const ObjectId& tr
   return objects::CheckGitmodules(content);
 }
 
-// Git follows renames, so it can make a `.gitmodules` of content that was never judged as one. A
-// side that has a faulty one already can still be merged.
+// By following a rename or by joining lines, a merge can make a `.gitmodules` of content that was
+// never judged as one. A side that has a faulty one already can still be merged.
 absl::Status CheckMergedGitmodules(objects::ObjectSource& source, const ObjectId& merged,
                                    const ObjectId& ours, const ObjectId& theirs) {
   const absl::Status status = CheckGitmodulesOf(source, merged);
@@ -85,31 +89,45 @@ absl::Status CheckMergedGitmodules(objects::ObjectSource& source, const ObjectId
 
 }  // namespace
 
-absl::StatusOr<MergedTree> TreeMerger::MergeCommits(const ObjectId& ours, const ObjectId& theirs,
-                                                    const std::vector<ObjectId>& bases) {
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
-                           objects::PeelTo(*batch_, ours, objects::ObjectType::kTree));
-  return MergeWithGit(ours, tree, theirs, bases);
+absl::StatusOr<objects::MergedTree> TreeMerger::Merge(const ObjectId& ours,
+                                                      const ObjectId& our_tree,
+                                                      const ObjectId& theirs,
+                                                      const std::vector<ObjectId>& bases) {
+  REPOTXN_DCHECK(!ours.empty() || bases.size() <= 1);
+  const auto tree_of = [this](const ObjectId& commit) {
+    return objects::MustExist(objects::PeelTo(*batch_, commit, objects::ObjectType::kTree));
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId their_tree, tree_of(theirs));
+  std::optional<objects::MergedTree> merged;
+  if (bases.size() == 1) {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId base_tree, tree_of(bases.front()));
+    REPOTXN_ASSIGN_OR_RETURN(merged,
+                             objects::TrySimpleMerge(*batch_, base_tree, our_tree, their_tree));
+  }
+  if (!merged) {
+    REPOTXN_ASSIGN_OR_RETURN(merged, MergeWithGit(ours, our_tree, theirs, their_tree, bases));
+  }
+  if (!merged->tree.empty())
+    REPOTXN_RETURN_IF_ERROR(CheckMergedGitmodules(*batch_, merged->tree, our_tree, their_tree));
+  return *std::move(merged);
 }
 
-absl::StatusOr<MergedTree> TreeMerger::Pick(const ObjectId& tree, const ObjectId& pick,
-                                            const ObjectId& parent) {
-  // Git 2.39 cannot be told the base of a merge. It chooses `parent` by itself if our side is
-  // another child of it, so such a commit is made up. It is never staged.
-  const objects::Identity nobody{"repotxn", "repotxn@localhost", 1};
-  objects::Commit side{.tree = tree, .author = nobody, .committer = nobody};
-  if (!parent.empty()) side.parents.push_back(parent);
-  REPOTXN_ASSIGN_OR_RETURN(const std::string text, objects::FormatCommit(side, tree.format()));
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId ours,
-                           scratch_->Write(objects::ObjectType::kCommit, text));
-  return MergeWithGit(ours, tree, pick, side.parents);
+absl::StatusOr<const ObjectScratch*> TreeMerger::Scratch() {
+  if (!scratch_) {
+    REPOTXN_ASSIGN_OR_RETURN(scratch_, ObjectScratch::Make(txn_, id_, /*reads_history=*/true));
+  }
+  return &*scratch_;
 }
 
-absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const ObjectId& our_tree,
-                                                    const ObjectId& theirs,
-                                                    const std::vector<ObjectId>& bases) {
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId their_tree,
-                           objects::PeelTo(*batch_, theirs, objects::ObjectType::kTree));
+absl::StatusOr<objects::MergedTree> TreeMerger::MergeWithGit(ObjectId ours,
+                                                             const ObjectId& our_tree,
+                                                             const ObjectId& theirs,
+                                                             const ObjectId& their_tree,
+                                                             const std::vector<ObjectId>& bases) {
+  REPOTXN_RETURN_IF_ERROR(Scratch().status());
+  if (ours.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(ours, MakeUpCommit(our_tree, bases));
+  }
   REPOTXN_RETURN_IF_ERROR(
       CheckOutAttributes(scratch_->directory() / kAttributesTree, our_tree, their_tree));
   REPOTXN_RETURN_IF_ERROR(ReplaceLargeBlobs(bases, our_tree, their_tree));
@@ -134,19 +152,51 @@ absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const 
         path = absl::StripSuffix(path, "~" + side.ToHex());
       paths.emplace(path);
     }
-    return MergedTree{ObjectId(), {paths.begin(), paths.end()}};
+    return objects::MergedTree{ObjectId(), {paths.begin(), paths.end()}};
   }
   REPOTXN_RETURN_IF_ERROR(TakeNewObjects(output.tree));
-  REPOTXN_RETURN_IF_ERROR(CheckMergedGitmodules(*batch_, output.tree, our_tree, their_tree));
-  return MergedTree{output.tree};
+  return objects::MergedTree{output.tree};
+}
+
+// Git 2.39 cannot be told the base of a merge. It chooses the parent of their side by itself if our
+// side is another child of it, so such a commit is made up. It is never staged.
+absl::StatusOr<ObjectId> TreeMerger::MakeUpCommit(const ObjectId& tree,
+                                                  const std::vector<ObjectId>& parents) {
+  REPOTXN_RETURN_IF_ERROR(ShowNewObjects(tree));
+  const objects::Identity nobody{"repotxn", "repotxn@localhost", 1};
+  const objects::Commit side{
+      .tree = tree, .parents = parents, .author = nobody, .committer = nobody};
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, objects::FormatCommit(side, tree.format()));
+  return scratch_->Write(objects::ObjectType::kCommit, text);
+}
+
+// The results of earlier simple merges are only in the batch, where Git cannot see them.
+absl::Status TreeMerger::ShowNewObjects(const ObjectId& tree) {
+  std::vector<ObjectId> open = {tree};
+  while (!open.empty()) {
+    const ObjectId oid = open.back();
+    open.pop_back();
+    if (!batch_->Holds(oid)) continue;
+    // A loose object comes from Git or from here, so Git also sees all that it names.
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_shown,
+                             storage::Exists(txn_.fs(), scratch_->directory() / "objects" /
+                                                            objects::LooseObjectName(oid)));
+    if (is_shown) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, batch_->Read(oid));
+    REPOTXN_RETURN_IF_ERROR(scratch_->Write(object.type, object.content).status());
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> links,
+                             objects::ParseObjectLinks(object.type, object.content, oid.format()));
+    open.insert(open.end(), links.begin(), links.end());
+  }
+  return absl::OkStatus();
 }
 
 // `git merge` takes attributes such as `merge=union` from the files that are checked out. Contents
 // are merged only in directories that differ between the sides, so no others are visited.
 absl::Status TreeMerger::CheckOutAttributes(const storage::StorePath& root, const ObjectId& ours,
                                             const ObjectId& theirs) {
-  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, root));
-  REPOTXN_RETURN_IF_ERROR(fs_->MakeDirectory(root));
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(txn_.fs(), root));
+  REPOTXN_RETURN_IF_ERROR(txn_.fs().MakeDirectory(root));
   struct Differing {
     storage::StorePath path;
     ObjectId ours, theirs;  // `theirs` is empty if that side has no such directory
@@ -179,8 +229,8 @@ absl::Status TreeMerger::CheckOutAttributes(const storage::StorePath& root, cons
         // Git ignores a file of this size too.
         if (absl::IsOutOfRange(blob.status())) continue;
         REPOTXN_RETURN_IF_ERROR(blob.status());
-        REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory.path));
-        REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, *path, blob->content));
+        REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(txn_.fs(), directory.path));
+        REPOTXN_RETURN_IF_ERROR(storage::WriteFile(txn_.fs(), *path, blob->content));
       } else if (const ObjectId other = their_trees[entry.name]; other != entry.oid) {
         REPOTXN_RETURN_IF_ERROR(CheckDifferingDirectories(++found));
         open.push_back({*path, entry.oid, other});
@@ -205,13 +255,13 @@ absl::Status TreeMerger::ReplaceLargeBlobs(const std::vector<ObjectId>& bases,
     REPOTXN_RETURN_IF_ERROR(FindContestedLargeBlobs(*batch_, {base, our_tree, their_tree}, &large));
   const storage::StorePath refs = scratch_->directory() / "refs" / "replace";
   // Those of an earlier commit of a rebase could hide a rename.
-  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, refs));
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(txn_.fs(), refs));
   for (const ObjectId& blob : large) {
     const std::string name = blob.ToHex();
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId stand_in,
                              scratch_->Write(objects::ObjectType::kBlob, '\0' + name));
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, refs));
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, refs / name, stand_in.ToHex() + "\n"));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(txn_.fs(), refs));
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(txn_.fs(), refs / name, stand_in.ToHex() + "\n"));
   }
   return absl::OkStatus();
 }
@@ -219,6 +269,7 @@ absl::Status TreeMerger::ReplaceLargeBlobs(const std::vector<ObjectId>& bases,
 // Git does not write an object that it finds, even in a pack that the store has removed. So this
 // asks the transaction what is new, instead of listing what Git wrote.
 absl::Status TreeMerger::TakeNewObjects(const ObjectId& tree) {
+  const std::shared_ptr<objects::ObjectLookup> made = scratch_->Lookup();
   std::vector<ObjectId> open = {tree};
   while (!open.empty()) {
     const ObjectId oid = open.back();
@@ -226,7 +277,7 @@ absl::Status TreeMerger::TakeNewObjects(const ObjectId& tree) {
     absl::Status known = batch_->Info(oid).status();
     if (known.ok()) continue;
     if (!absl::IsNotFound(known)) return known;
-    const auto object = objects::MustExist(made_->ReadAtMost(oid, objects::kObjectBytesMax));
+    const auto object = objects::MustExist(made->ReadAtMost(oid, objects::kObjectBytesMax));
     if (absl::IsOutOfRange(object.status())) {
       return absl::OutOfRangeError(absl::StrCat("a merged file is too large: expected at most ",
                                                 objects::kObjectBytesMax, " bytes"));

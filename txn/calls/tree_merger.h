@@ -1,51 +1,52 @@
-// Has `git merge-tree` merge commits, and takes the new trees and blobs into a batch. Private to
-// txn/. Not thread-safe.
+// Merges the trees of commits, with `git merge-tree` unless the merge is simple, and takes the new
+// trees and blobs into a batch. Private to txn/. Not thread-safe.
 #ifndef REPOTXN_TXN_CALLS_TREE_MERGER_H_
 #define REPOTXN_TXN_CALLS_TREE_MERGER_H_
 
-#include <memory>
-#include <string>
+#include <optional>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "objects/write/object_batch.h"
+#include "objects/write/simple_merge.h"
 #include "txn/calls/git_runner.h"
 
 namespace repotxn::txn {
 
-struct MergedTree {
-  ObjectId tree;  // empty after a conflict
-  std::vector<std::string> conflicts = {};
-};
-
 class TreeMerger {
  public:
-  // `batch` lies over the objects that `scratch` shows. The arguments must outlive the merger.
-  TreeMerger(storage::FileSystem* fs, const ObjectScratch* scratch, objects::ObjectBatch* batch)
-      : fs_(fs), scratch_(scratch), batch_(batch), made_(scratch->Lookup()) {}
+  // `batch` lies over the objects of repository `id`. It and `txn` must outlive the merger.
+  TreeMerger(ActiveTransaction& txn, const RepositoryId& id, objects::ObjectBatch* batch)
+      : txn_(txn), id_(id), batch_(batch) {}
 
-  // Merges two stored commits with these merge bases, from the empty tree if they have none.
-  absl::StatusOr<MergedTree> MergeCommits(const ObjectId& ours, const ObjectId& theirs,
-                                          const std::vector<ObjectId>& bases);
-  // Applies the change that the stored commit `pick` made to `tree`, which is stored or comes from
-  // this merger. `parent` is that of `pick`, or empty for a root.
-  absl::StatusOr<MergedTree> Pick(const ObjectId& tree, const ObjectId& pick,
-                                  const ObjectId& parent);
+  // Merges the stored commit `theirs` into `our_tree`, which is stored or comes from this merger.
+  // `ours` is the stored commit of that tree, and `bases` are the merge bases of the two. Without
+  // any, the base is the empty tree. To apply only the change that `theirs` made, leave `ours`
+  // empty and give the parent of `theirs`, if it has one.
+  absl::StatusOr<objects::MergedTree> Merge(const ObjectId& ours, const ObjectId& our_tree,
+                                            const ObjectId& theirs,
+                                            const std::vector<ObjectId>& bases);
+
+  // Where Git runs. It is made at the first use, and lasts as long as the merger.
+  absl::StatusOr<const ObjectScratch*> Scratch();
 
  private:
-  absl::StatusOr<MergedTree> MergeWithGit(const ObjectId& ours, const ObjectId& our_tree,
-                                          const ObjectId& theirs,
-                                          const std::vector<ObjectId>& bases);
+  absl::StatusOr<objects::MergedTree> MergeWithGit(ObjectId ours, const ObjectId& our_tree,
+                                                   const ObjectId& theirs,
+                                                   const ObjectId& their_tree,
+                                                   const std::vector<ObjectId>& bases);
+  absl::StatusOr<ObjectId> MakeUpCommit(const ObjectId& tree, const std::vector<ObjectId>& parents);
+  absl::Status ShowNewObjects(const ObjectId& tree);
   absl::Status ReplaceLargeBlobs(const std::vector<ObjectId>& bases, const ObjectId& our_tree,
                                  const ObjectId& their_tree);
   absl::Status CheckOutAttributes(const storage::StorePath& root, const ObjectId& ours,
                                   const ObjectId& theirs);
   absl::Status TakeNewObjects(const ObjectId& tree);
 
-  storage::FileSystem* const fs_;
-  const ObjectScratch* const scratch_;
+  ActiveTransaction& txn_;
+  const RepositoryId id_;
   objects::ObjectBatch* const batch_;
-  const std::shared_ptr<objects::ObjectLookup> made_;
+  std::optional<ObjectScratch> scratch_;
 };
 
 }  // namespace repotxn::txn

@@ -6,7 +6,10 @@
 #include <string>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_program.h"
 #include "tests/runner/labels.h"
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_calls_world.h"
@@ -31,6 +34,17 @@ class GitOperationsTest : public GitCallsWorld {
     const auto result = txn::Merge(*t_, id_, ours, theirs, options);
     EXPECT_OK(result);
     return result.value_or(txn::MergeResult{MergeOutcome::kUnrelated});
+  }
+  // How often `body` has Git merge trees.
+  std::string CountGitMerges(absl::FunctionRef<void()> body) {
+    const std::string git = objects::GitProgram(), here = world_.git().path();
+    world_.git().Write("spy", absl::StrCat("#!/bin/sh\necho \"$*\" >>'", here, "/calls'\nexec '",
+                                           git, "' \"$@\"\n"));
+    world_.git().Run("chmod +x spy && : >calls");
+    EXPECT_OK(objects::SetGitProgram(here + "/spy"));
+    const absl::Cleanup restore = [&] { EXPECT_OK(objects::SetGitProgram(git)); };
+    body();
+    return world_.git().Line("grep -c merge-tree calls || :");
   }
   std::string CountPacks() {
     return world_.git().Line("ls " + GitStore::Directory(id_) + "/objects/pack/*.pack | wc -l");
@@ -115,6 +129,48 @@ TEST_P(GitOperationsTest, OutcomesAreValuesAndStageNothing) {
   EXPECT_THAT(txn::Merge(*t_, id_, ours, clean, {}), StatusIs(Code::kPermissionDenied));
 }
 
+TEST_P(GitOperationsTest, AConflictOfLinesNeedsNoGit) {
+  const ObjectId ours = Commit(base_, {Edit::Put("b", "ours\n")});
+  const ObjectId theirs =
+      Commit(Commit(base_, {Edit::Put("c", "c\n")}), {Edit::Put("b", "theirs\n")});
+  const auto conflict = [&] {
+    EXPECT_THAT(Merged(ours, theirs).conflicts, ElementsAre("b"));
+    ASSERT_OK_AND_ASSIGN(const auto result,
+                         txn::Rebase(*t_, id_, ours, theirs, {.committer = me_}));
+    EXPECT_THAT(result.conflicts, ElementsAre("b"));
+    EXPECT_EQ(result.stopped_at, theirs);
+  };
+  EXPECT_EQ(CountGitMerges(conflict), "0");
+}
+
+TEST_P(GitOperationsTest, GitContinuesARebaseFromTreesThatItDidNotMake) {
+  const ObjectId start = Commit(base_, {Edit::Put("d/e/f", "1\n2\n3\n4\n5\n")});
+  const ObjectId onto = Commit(start, {Edit::Put("d/e/f", "one\n2\n3\n4\n5\n")});
+  const std::string text = "1\n2\n3\n4\nfive\n";
+  // Only the two renames need Git. The second starts from a tree that the first has made.
+  const std::vector<std::vector<Edit>> series = {{Edit::Put("d/e/f", text)},
+                                                 {Edit::Remove("d/e/f"), Edit::Put("d/e/g", text)},
+                                                 {Edit::Put("c", "c\n")},
+                                                 {Edit::Remove("c")},
+                                                 {Edit::Remove("d/e/g"), Edit::Put("h", text)},
+                                                 {Edit::Put("h", "1\n2\nthree\n4\nfive\n")}};
+  ObjectId head = start;
+  for (const std::vector<Edit>& edits : series) head = Commit(head, edits);
+  CommitAndBegin();
+  for (const bool only_checks : {true, false}) {
+    const auto rebase = [&] {
+      ASSERT_OK_AND_ASSIGN(
+          const auto result,
+          txn::Rebase(*t_, id_, onto, head, {.committer = me_, .only_checks = only_checks}));
+      ASSERT_EQ(result.outcome, MergeOutcome::kMerged);
+      if (!only_checks) Point("refs/heads/main", result.commit);
+    };
+    EXPECT_EQ(CountGitMerges(rebase), "2");
+  }
+  CommitAndFsck();
+  EXPECT_EQ(Git({"show", "main:h"}), "one\n2\nthree\n4\nfive");
+}
+
 TEST_P(GitOperationsTest, AConflictBetweenDirectoriesNamesAPath) {
   const ObjectId start = Commit(base_, {Edit::Put("old/x", "x\n"), Edit::Put("old/y", "y\n")});
   const ObjectId split =
@@ -172,6 +228,21 @@ TEST_P(GitOperationsTest, ARenameCannotMakeAFaultyGitmodules) {
   }
   const ObjectId sound = Commit(start, {Edit::Put("list", modules + "\tbranch = main\n")});
   EXPECT_EQ(Merged(sound, renamed).outcome, MergeOutcome::kMerged);
+}
+
+TEST_P(GitOperationsTest, JoinedLinesCannotMakeAFaultyGitmodules) {
+  const auto modules = [](const char* section, const char* url) {
+    return Edit::Put(".gitmodules",
+                     absl::StrCat("[", section, " \"a\"]\n\tpath = a\n\turl = ", url, "\n"));
+  };
+  const ObjectId start = Commit(base_, {modules("unused", "../a.git")});
+  const ObjectId ours = Commit(start, {modules("submodule", "../a.git")});
+  const ObjectId theirs = Commit(start, {modules("unused", "-option")});
+  for (const auto& result : {txn::Merge(*t_, id_, ours, theirs, {.author = me_}),
+                             txn::Rebase(*t_, id_, ours, theirs, {.committer = me_})}) {
+    EXPECT_EQ(result.status().code(), absl::StatusCode::kInvalidArgument);
+    EXPECT_THAT(std::string(result.status().message()), ::testing::HasSubstr(".gitmodules"));
+  }
 }
 
 TEST_P(GitOperationsTest, ALargeFileThatBothSidesChangeIsAConflict) {

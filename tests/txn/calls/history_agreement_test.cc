@@ -12,7 +12,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "objects/write/clean_merge.h"
+#include "objects/write/simple_merge.h"
 #include "tests/txn/calls/random_history.h"
 #include "tests/txn/git_store.h"
 #include "txn/calls/object_calls.h"
@@ -88,16 +88,16 @@ class HistoryJudge {
     ExpectOutputs(commands, ours);
   }
 
-  // Returns how many of the merges needed no Git.
-  size_t ExpectCleanMerges(const RepositoryId& id, const CommitPairs& pairs) {
+  // Returns how many of the merges that needed no Git were clean, and how many had conflicts.
+  std::pair<size_t, size_t> ExpectSimpleMerges(const RepositoryId& id, const CommitPairs& pairs) {
     std::string input;
-    std::vector<std::string> ours;
+    std::vector<objects::MergedTree> ours;
     for (const auto& [one, other] : pairs) {
-      const auto tree = MergeWithoutGit(id, one, other);
-      EXPECT_OK(tree);
-      if (!tree.value_or(std::nullopt)) continue;
+      const auto merged = MergeWithoutGit(id, one, other);
+      EXPECT_OK(merged);
+      if (!merged.value_or(std::nullopt)) continue;
       absl::StrAppend(&input, one.ToHex(), " ", other.ToHex(), "\n");
-      ours.push_back((*tree)->ToHex());
+      ours.push_back(**merged);
     }
     world_.git().Write("pairs", input);
     const std::vector<std::string> lines = absl::StrSplit(input, '\n');
@@ -106,16 +106,25 @@ class HistoryJudge {
           git + " -C source.git merge-tree --stdin --name-only --no-messages <pairs");
       const std::vector<std::string> records = absl::StrSplit(output, std::string(2, '\0'));
       EXPECT_EQ(records.size(), ours.size() + 1);
-      for (size_t n = 0; n < std::min(ours.size(), records.size()); ++n)
-        EXPECT_EQ(std::string("1") + '\0' + ours[n], records[n]) << git << " " << lines[n];
+      for (size_t n = 0; n < std::min(ours.size(), records.size()); ++n) {
+        // A record says whether the merge is clean, and has a tree and the paths with conflicts.
+        const std::vector<std::string> theirs = absl::StrSplit(records[n], '\0');
+        const bool is_clean = !ours[n].tree.empty();
+        std::vector<std::string> fields = {is_clean ? "1" : "0",
+                                           is_clean ? ours[n].tree.ToHex() : theirs.at(1)};
+        fields.insert(fields.end(), ours[n].conflicts.begin(), ours[n].conflicts.end());
+        EXPECT_EQ(fields, theirs) << git << " " << lines[n];
+      }
     }
-    return ours.size();
+    size_t conflicts = 0;
+    for (const objects::MergedTree& merged : ours) conflicts += merged.tree.empty() ? 1U : 0U;
+    return {ours.size() - conflicts, conflicts};
   }
 
  private:
-  absl::StatusOr<std::optional<ObjectId>> MergeWithoutGit(const RepositoryId& id,
-                                                          const ObjectId& one,
-                                                          const ObjectId& other) {
+  absl::StatusOr<std::optional<objects::MergedTree>> MergeWithoutGit(const RepositoryId& id,
+                                                                     const ObjectId& one,
+                                                                     const ObjectId& other) {
     REPOTXN_ASSIGN_OR_RETURN(const auto t, world_.store().Begin({}));
     REPOTXN_ASSIGN_OR_RETURN(const auto bases, txn::MergeBase(*t, id, one, other));
     if (bases.size() != 1) return std::nullopt;
@@ -124,7 +133,7 @@ class HistoryJudge {
         return objects::PeelTo(view, commit, objects::ObjectType::kTree).value();
       };
       objects::ObjectBatch batch(&view);
-      return objects::MergeCleanly(batch, tree(bases[0]), tree(one), tree(other));
+      return objects::TrySimpleMerge(batch, tree(bases[0]), tree(one), tree(other));
     });
   }
 
@@ -237,9 +246,10 @@ TEST_P(HistoryAgreementTest, MergesOfLinesAndOfTrees) {
   PushCommits(world_, "r", commits, 0, commits.size());
   CommitPairs pairs;
   for (size_t n = 0; n < kForks; ++n) pairs.emplace_back(commits[3 * n + 1], commits[3 * n + 2]);
-  const size_t clean = judge_.ExpectCleanMerges(id_, pairs);
+  const auto [clean, conflicts] = judge_.ExpectSimpleMerges(id_, pairs);
   EXPECT_GT(clean, kForks / 5);
-  EXPECT_LT(clean, kForks);
+  EXPECT_GT(conflicts, 0U);
+  EXPECT_LT(clean + conflicts, kForks);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, HistoryAgreementTest,
@@ -268,7 +278,7 @@ TEST(GivenHistoryTest, DISABLED_AgreesWithGit) {
   CommitPairs pairs;
   for (size_t n = 0; n < parents.size(); n += 2) pairs.emplace_back(parents[n], parents[n + 1]);
   judge.ExpectBases(id, pairs);
-  const size_t clean = judge.ExpectCleanMerges(id, pairs);
+  const auto [clean, conflicts] = judge.ExpectSimpleMerges(id, pairs);
 
   const std::vector<std::string> paths = absl::StrSplit(
       world.git().Run("git -C source.git ls-tree -rtz --name-only HEAD"), '\0', absl::SkipEmpty());
@@ -279,8 +289,8 @@ TEST(GivenHistoryTest, DISABLED_AgreesWithGit) {
                                                .follows_first_parent = logs.size() % 4 == 0});
   }
   judge.ExpectLogs(id, logs);
-  std::cout << pairs.size() << " merges, " << clean << " of them without Git; " << logs.size()
-            << " logs\n";
+  std::cout << pairs.size() << " merges, " << clean << " clean and " << conflicts
+            << " with conflicts without Git; " << logs.size() << " logs\n";
 }
 
 }  // namespace

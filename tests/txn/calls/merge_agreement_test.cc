@@ -1,18 +1,24 @@
 // Repeats the merges of a history with the library and with stock Git in a work tree, in every way
 // that the library offers. The two must make the same commits and report the same conflicts.
-// scripts/check-merges runs this on any repository.
+// Both use the system's Git, and then the current one. scripts/check-merges runs this on any
+// repository, and on more seeds.
 #include <algorithm>
 #include <cstdlib>
 #include <iostream>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
+#include "objects/child/git_program.h"
+#include "tests/support/current_git.h"
+#include "tests/txn/calls/random_history.h"
 #include "tests/txn/git_store.h"
 #include "txn/git_operations.h"
 
@@ -103,7 +109,9 @@ class MergeHistory {
 // Compares on the history of HEAD in the work tree "work" of the sandbox.
 class MergeComparison {
  public:
-  explicit MergeComparison(GitStore* world) : world_(*world), id_(world->Create("a")) {
+  // It makes only the calls that `calls` names.
+  explicit MergeComparison(GitStore* world, std::string calls = "base merge squash ff-only rebase")
+      : world_(*world), id_(world->Create("a")), calls_(std::move(calls)) {
     EXPECT_OK(world_.Push("work", "HEAD", "a", "refs/heads/main"));
   }
 
@@ -119,7 +127,9 @@ class MergeComparison {
                               &ignored) == 0)
         continue;
       SCOPED_TRACE(line);
-      Compare(*ObjectId::FromHex(parents[0]), *ObjectId::FromHex(parents[1]));
+      const ObjectId ours = *ObjectId::FromHex(parents[0]), theirs = *ObjectId::FromHex(parents[1]);
+      Compare(ours, theirs);
+      if (const CurrentGit current; current.ok()) Compare(ours, theirs);
       if (++outcomes_["compared"] == count) break;
     }
     EXPECT_OK(world_.store().Materialize());
@@ -136,33 +146,46 @@ class MergeComparison {
     txn::MergeOptions options{.message = "Merge\n", .author = author, .committer = committer};
     ASSERT_OK_AND_ASSIGN(const auto t, world_.store().Begin({}));
 
-    ASSERT_OK_AND_ASSIGN(const auto bases, txn::MergeBase(*t, id_, ours, theirs));
-    std::string lines;
-    for (const ObjectId& base : bases) absl::StrAppend(&lines, base.ToHex(), "\n");
-    EXPECT_EQ(lines,
-              world_.git().Run(absl::StrCat("git -C work merge-base --all ", a, " ", b, " || :")));
+    if (calls_.contains("base")) {
+      ASSERT_OK_AND_ASSIGN(const auto bases, txn::MergeBase(*t, id_, ours, theirs));
+      std::string lines;
+      for (const ObjectId& base : bases) absl::StrAppend(&lines, base.ToHex(), "\n");
+      EXPECT_EQ(lines, RunStock(absl::StrCat("git merge-base --all ", a, " ", b, " || :")));
+    }
+    const auto own_merge = [&] { return txn::Merge(*t, id_, ours, theirs, options); };
+    const auto own_rebase = [&] {
+      return txn::Rebase(*t, id_, ours, theirs, {.committer = committer});
+    };
     options.allows_unrelated_histories = true;
     const std::string merge = "git merge -q --allow-unrelated-histories ";
 
-    Expect("merge", txn::Merge(*t, id_, ours, theirs, options), a, merge + "--no-ff -m Merge " + b);
+    Expect("merge", own_merge, a, merge + "--no-ff -m Merge " + b);
     options.method = txn::MergeMethod::kSquash;
     Expect(
-        "squash", txn::Merge(*t, id_, ours, theirs, options), a,
+        "squash", own_merge, a,
         merge + "--squash " + b + " && { git diff --cached --quiet || git commit -q -m Merge; }");
     options.method = txn::MergeMethod::kFastForwardOnly;
-    Expect("ff-only", txn::Merge(*t, id_, ours, theirs, options), a, merge + "--ff-only " + b);
-    Expect("rebase", txn::Rebase(*t, id_, ours, theirs, {.committer = committer}), b,
-           "git rebase -q " + a);
+    Expect("ff-only", own_merge, a, merge + "--ff-only " + b);
+    Expect("rebase", own_rebase, b, "git rebase -q " + a);
     EXPECT_OK(t->Commit().status);
   }
 
+  // Runs `script` in the work tree, with the Git that the library uses.
+  std::string RunStock(const std::string& script) {
+    return world_.git().Run(
+        absl::StrCat("git() { command '", objects::GitProgram(), "' \"$@\"; }\ncd work\n", script));
+  }
+
   // Runs `command` on a checkout of `start`, and expects the same result.
-  void Expect(const std::string& call, const absl::StatusOr<txn::MergeResult>& result,
+  void Expect(const std::string& call,
+              absl::FunctionRef<absl::StatusOr<txn::MergeResult>()> own_call,
               const std::string& start, const std::string& command) {
-    SCOPED_TRACE(call);
+    if (!calls_.contains(call)) return;
+    SCOPED_TRACE(absl::StrCat(call, " with ", objects::GitProgram()));
+    const absl::StatusOr<txn::MergeResult> result = own_call();
     ASSERT_OK(result);
-    const std::string stock = world_.git().Run(absl::StrCat(
-        "cd work && git checkout -q -f --detach ", start, "\nif { ", command,
+    const std::string stock = RunStock(absl::StrCat(
+        "git checkout -q -f --detach ", start, "\nif { ", command,
         "; } >&2; then git rev-parse HEAD; exit; fi\n"
         "if [ -d .git/rebase-merge ]; then cat .git/REBASE_HEAD; fi\n"
         "git ls-files -u -z | cut -z -f 2- | sed -zE 's/~(HEAD|[0-9a-f]{7}.*)$//' | "
@@ -182,6 +205,7 @@ class MergeComparison {
 
   GitStore& world_;
   const RepositoryId id_;
+  const std::string calls_;
   std::map<std::string, int> outcomes_;
 };
 
@@ -203,21 +227,47 @@ TEST(MergeAgreementTest, GeneratedHistories) {
     EXPECT_GT(outcomes[outcome], 0) << outcome;
 }
 
+int SeedsOfBranches() {
+  const char* const text = std::getenv("REPOTXN_SEEDS");
+  int seeds = 0;
+  return text != nullptr && absl::SimpleAtoi(text, &seeds) ? seeds : 2;
+}
+
+class BranchAgreementTest : public ::testing::TestWithParam<int> {};
+
+TEST_P(BranchAgreementTest, MergesAndRebasesOfOddBranches) {
+  constexpr int kMerges = 20;
+  GitStore world(GetParam() % 2 == 0 ? ObjectFormat::kSha256 : ObjectFormat::kSha1);
+  world.git().Write("stream", OddHistory(static_cast<uint64_t>(GetParam())).Branches(kMerges));
+  // Not every generated text can be the target of a link.
+  world.git().Run(absl::StrCat(
+      "git init -q -b main --object-format=", ObjectFormatName(world.format()),
+      " work && cd work && git config core.symlinks false && git fast-import --quiet <../stream"));
+  auto outcomes = MergeComparison(&world, "merge rebase").Run(kMerges);
+  EXPECT_EQ(outcomes["compared"], kMerges);
+  for (const char* outcome :
+       {"merge succeeded", "merge conflict", "rebase succeeded", "rebase conflict"})
+    EXPECT_GT(outcomes[outcome], 0) << outcome;
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, BranchAgreementTest, ::testing::Range(0, SeedsOfBranches()));
+
 // The driver behind scripts/check-merges.
 TEST(MergeAgreementTest, DISABLED_GivenHistory) {
   const char* const path = std::getenv("REPOTXN_MERGE_HISTORY");
   const char* const wanted = std::getenv("REPOTXN_MERGE_COUNT");
+  const char* const calls = std::getenv("REPOTXN_MERGE_CALLS");
   int count = 0;
-  ASSERT_TRUE(path != nullptr && wanted != nullptr && absl::SimpleAtoi(wanted, &count) && count > 0)
+  ASSERT_TRUE(path != nullptr && wanted != nullptr && calls != nullptr &&
+              absl::SimpleAtoi(wanted, &count) && count > 0)
       << "run this test through scripts/check-merges";
   GitSandbox probe;
   probe.Write("source", path);
   const std::string format = probe.Line("git -C \"$(cat source)\" rev-parse --show-object-format");
   GitStore world(format == "sha256" ? ObjectFormat::kSha256 : ObjectFormat::kSha1);
   world.git().Write("source", path);
-  world.git().Run(
-      "git clone -q --no-checkout --single-branch --no-local -- \"$(cat source)\" work");
-  auto outcomes = MergeComparison(&world).Run(count);
+  world.git().Run("git clone -q --no-checkout --single-branch --shared -- \"$(cat source)\" work");
+  auto outcomes = MergeComparison(&world, calls).Run(count);
   for (const auto& [outcome, times] : outcomes) std::cout << outcome << ": " << times << "\n";
   EXPECT_EQ(outcomes["compared"], count) << "the history has too few merges";
 }

@@ -74,11 +74,50 @@ class OddHistory {
     return stream_;
   }
 
+  // The branch main has `count` merges of two lines of commits. The second has empty commits,
+  // reverts and changes that the first has too. Some files are binary or have merge attributes.
+  std::string Branches(size_t count) {
+    std::vector<size_t> parents;
+    for (size_t n = 0; n < count; ++n) {
+      alphabet_ = random_.Below(3) == 0 ? 8 : 1000;
+      Files base = {{"z", NewFile(60)}};
+      for (int left = 6; left-- > 0;) PutNewFile(&base);
+      if (random_.Below(3) == 0) PutAttributes(&base);
+      const size_t root = Commit(base, parents, trees_.size());
+      size_t ours = root, theirs = root;
+      for (uint64_t left = 1 + random_.Below(3); left-- > 0;) {
+        Files files = trees_[ours];
+        for (uint64_t changes = 1 + random_.Below(3); changes-- > 0;) ChangeAnything(&files);
+        ours = Commit(files, {ours}, trees_.size());
+      }
+      for (uint64_t left = 1 + random_.Below(7); left-- > 0;) {
+        Files files = trees_[theirs];
+        if (const uint64_t kind = random_.Below(12); kind == 0) {
+          files = base;
+        } else if (kind < 3) {
+          // It takes over what the other side's first commit did to a file.
+          for (const auto& [path, file] : trees_[root + 1]) {
+            if (base.contains(path) && base[path] == file) continue;
+            Put(&files, path, file);
+            break;
+          }
+        } else if (kind > 3) {
+          ChangeAnything(&files);
+        }
+        theirs = Commit(files, {theirs}, trees_.size());
+      }
+      parents = {Commit(base, {ours, theirs}, trees_.size())};
+    }
+    return absl::StrCat(stream_, "reset refs/heads/main\nfrom :", trees_.size(), "\n");
+  }
+
  private:
   struct File {
     std::vector<std::string> lines;
     std::string mode = "100644";
     bool ends_in_newline = true;
+
+    bool operator==(const File&) const = default;
   };
   using Files = std::map<std::string, File>;
 
@@ -129,6 +168,27 @@ class OddHistory {
     }
   }
 
+  void PutAttributes(Files* files) {
+    const char* const texts[] = {"z merge=union",
+                                 "* merge=union",
+                                 "z -merge",
+                                 "h binary",
+                                 "[attr]both merge=union\n? both",
+                                 "other merge=union"};
+    const std::string path = random_.Below(4) == 0 ? "d/.gitattributes" : ".gitattributes";
+    Put(files, path, {{texts[random_.Below(std::size(texts))]}});
+  }
+
+  void ChangeAnything(Files* files) {
+    const uint64_t kind = random_.Below(24);
+    if (kind < 6 || files->empty()) return ChangePath(files);
+    if (kind == 6) return PutAttributes(files);
+    // The sides often meet in the last file.
+    File& file = kind % 2 == 0 ? files->rbegin()->second : AnyFile(files)->second;
+    if (kind < 9) return file.lines.push_back(std::string(1, '\0'));
+    EditLines(&file);
+  }
+
   void EditLines(File* file) {
     std::vector<std::string>& lines = file->lines;
     const auto at = [&](size_t line) { return lines.begin() + static_cast<int>(line); };
@@ -146,7 +206,7 @@ class OddHistory {
     }
   }
 
-  void Commit(const Files& files, const std::vector<size_t>& parents, uint64_t time) {
+  size_t Commit(const Files& files, const std::vector<size_t>& parents, uint64_t time) {
     const size_t number = trees_.size();
     trees_.push_back(files);
     const std::string message = absl::StrCat(number);
@@ -162,6 +222,7 @@ class OddHistory {
       absl::StrAppend(&stream_, "M ", file.mode, " inline ", path, "\ndata ", text.size(), "\n");
       absl::StrAppend(&stream_, text, "\n");
     }
+    return number;
   }
 
   SeededRandom random_;

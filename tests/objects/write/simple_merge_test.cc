@@ -1,10 +1,13 @@
 // Each limit and doubt of the merge without Git, from both sides. HistoryAgreementTest compares the
-// trees with Git's.
-#include "objects/write/clean_merge.h"
+// trees and conflicts with Git's.
+#include "objects/write/simple_merge.h"
 
+#include <expected>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
@@ -14,7 +17,7 @@
 namespace repotxn::objects {
 namespace {
 
-class CleanMergeTest : public ::testing::Test, protected ObjectSource {
+class SimpleMergeTest : public ::testing::Test, protected ObjectSource {
  protected:
   ObjectFormat format() const override { return ObjectFormat::kSha256; }
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid) override {
@@ -38,56 +41,64 @@ class CleanMergeTest : public ::testing::Test, protected ObjectSource {
 
   // `entries` makes a root from the text of a file that each side changes in its own way.
   template <typename Entries>
-  bool IsClean(Entries entries) {
+  std::optional<MergedTree> Merged(Entries entries, const char* theirs) {
     ObjectBatch batch(this);
     const auto tree = [&](const char* text) { return Put(ObjectType::kTree, entries(text)); };
     const auto merged =
-        MergeCleanly(batch, tree("a\nb\nc\n"), tree("A\nb\nc\n"), tree("a\nb\nC\n")).value();
-    EXPECT_EQ(std::move(batch).Release().empty(), !merged);
-    EXPECT_TRUE(!merged || merged == tree("A\nb\nC\n"));
-    return merged.has_value();
+        TrySimpleMerge(batch, tree("a\nb\nc\n"), tree("A\nb\nc\n"), tree(theirs)).value();
+    EXPECT_EQ(std::move(batch).Release().empty(), !merged || merged->tree.empty());
+    return merged;
+  }
+  // Whether it needs no Git, which must not depend on whether the lines conflict.
+  template <typename Entries>
+  bool IsSimple(Entries entries) {
+    const auto clean = Merged(entries, "a\nb\nC\n"), conflict = Merged(entries, "a\nB\nc\n");
+    EXPECT_TRUE(!clean || clean->tree == Put(ObjectType::kTree, entries("A\nb\nC\n")));
+    EXPECT_TRUE(!conflict || (conflict->tree.empty() && !conflict->conflicts.empty()));
+    EXPECT_EQ(clean.has_value(), conflict.has_value());
+    return clean.has_value();
   }
 
  private:
   std::map<ObjectId, ObjectContent> objects_;
 };
 
-TEST_F(CleanMergeTest, LeavesLargeBinaryDeepAndManyFilesToGit) {
+TEST_F(SimpleMergeTest, LeavesLargeBinaryDeepAndManyFilesToGit) {
   for (const size_t over : {0U, 1U}) {
-    EXPECT_EQ(over == 0, IsClean([&](const std::string& text) {
-                const size_t rest = kCleanMergeFileBytesMax + over - text.size();
+    EXPECT_EQ(over == 0, IsSimple([&](const std::string& text) {
+                const size_t rest = kSimpleMergeFileBytesMax + over - text.size();
                 return File("f", text + std::string(rest, 'x'));
               }));
-    EXPECT_EQ(over == 0, IsClean([&](const std::string& text) {
+    EXPECT_EQ(over == 0, IsSimple([&](const std::string& text) {
                 return File("f", text + (over == 0 ? '\1' : '\0'));
               }));
-    EXPECT_EQ(over == 0, IsClean([&](const std::string& text) {
+    EXPECT_EQ(over == 0, IsSimple([&](const std::string& text) {
                 std::string entries = File("f", text);
-                for (size_t n = 1; n < kCleanMergeDepthMax + over; ++n)
+                for (size_t n = 1; n < kSimpleMergeDepthMax + over; ++n)
                   entries = Directory("d", entries);
                 return entries;
               }));
-    EXPECT_EQ(over == 0, IsClean([&](const std::string& text) {
+    EXPECT_EQ(over == 0, IsSimple([&](const std::string& text) {
                 std::string entries;
-                for (size_t n = 0; n < kCleanMergeNamesMax + over; ++n)
+                for (size_t n = 0; n < kSimpleMergeNamesMax + over; ++n)
                   entries += File(absl::StrCat(10'000 + n), text);
                 return entries;
               }));
   }
 }
 
-TEST_F(CleanMergeTest, CountsTheTreesThatItReads) {
+TEST_F(SimpleMergeTest, CountsTheTreesThatItReads) {
   for (const int64_t spare : {1000, 0}) {
     // Each of the three sides has two trees with this entry.
-    const auto name_bytes = static_cast<size_t>(kCleanMergeBytesMax / 6 - spare);
+    const auto name_bytes = static_cast<size_t>(kSimpleMergeBytesMax / 6 - spare);
     const std::string large = File(std::string(name_bytes, 'x'), "");
-    EXPECT_EQ(spare > 0, IsClean([&](const std::string& text) {
+    EXPECT_EQ(spare > 0, IsSimple([&](const std::string& text) {
                 return Directory("d", File("f", text).append(large)).append(large);
               }));
   }
 }
 
-TEST_F(CleanMergeTest, LeavesToGitWhatAttributesMayMergeAnotherWay) {
+TEST_F(SimpleMergeTest, LeavesToGitWhatAttributesMayMergeAnotherWay) {
   const std::map<std::string, bool> cases = {{"* text=auto\n*.png binary\nmerge.c diff", true},
                                              {"other.c merge=union", true},
                                              {"*.c merge=union", false},
@@ -98,18 +109,18 @@ TEST_F(CleanMergeTest, LeavesToGitWhatAttributesMayMergeAnotherWay) {
                                              {"[attr]odd -merge\n*.c odd", false}};
   for (const auto& each : cases) {
     const std::string attributes = File(".gitattributes", each.first);
-    EXPECT_EQ(each.second, IsClean([&](const std::string& text) {
+    EXPECT_EQ(each.second, IsSimple([&](const std::string& text) {
                 return attributes + Directory("d", File("f.c", text));
               }))
         << each.first;
-    EXPECT_EQ(each.second, IsClean([&](const std::string& text) {
+    EXPECT_EQ(each.second, IsSimple([&](const std::string& text) {
                 return Directory("d", attributes + File("f.c", text));
               }))
         << each.first;
   }
 }
 
-TEST_F(CleanMergeTest, LeavesLinksAndIrregularTreesToGit) {
+TEST_F(SimpleMergeTest, LeavesLinksAndIrregularTreesToGit) {
   const std::string directory = Directory("a", File("x", ""));
   const std::map<std::string, bool> cases = {
       {File("a.b", "") + directory, true},    {File("a", "") + File("a.b", "") + directory, false},
@@ -117,17 +128,37 @@ TEST_F(CleanMergeTest, LeavesLinksAndIrregularTreesToGit) {
       {File("a", "", "100664"), false},       {"0" + directory, false}};
   for (const auto& each : cases) {
     EXPECT_EQ(each.second,
-              IsClean([&](const std::string& text) { return each.first + File("f", text); }));
+              IsSimple([&](const std::string& text) { return each.first + File("f", text); }));
   }
-  EXPECT_FALSE(IsClean([&](const std::string& text) { return File("f", text, "120000"); }));
+  EXPECT_FALSE(IsSimple([&](const std::string& text) { return File("f", text, "120000"); }));
+}
+
+TEST_F(SimpleMergeTest, ListsAllConflictsOrNone) {
+  const auto files = [&](const std::string& text) {
+    return File("d.c", text) + Directory("d", File("f", text)) + File("e", text);
+  };
+  EXPECT_EQ(Merged(files, "a\nB\nc\n").value().conflicts,
+            (std::vector<std::string>{"d.c", "d/f", "e"}));
+  EXPECT_FALSE(
+      IsSimple([&](const std::string& text) { return files(text) + File("z", text + '\0'); }));
+  EXPECT_FALSE(IsSimple([&](const std::string& text) { return files(text) + File("e", ""); }));
 }
 
 TEST(LineMergeTest, TakesOnlyEditsThatAreApartOrTheSame) {
+  const std::unexpected conflict(LineMergeFailure::kConflict);
   EXPECT_EQ(MergeLines("a\nb\nc\n", "A\nb\nc\n", "a\nb\nC"), "A\nb\nC");
   EXPECT_EQ(MergeLines("a\nb\nc\n", "A\nb\nc\n", "A\nb\n"), "A\nb\n");
-  EXPECT_EQ(MergeLines("a\nb\nc\n", "A\nb\nc\n", "a\nB\nc\n"), std::nullopt);
-  EXPECT_EQ(MergeLines("a\n", "a\nb\n", "a\nc\n"), std::nullopt);
-  EXPECT_EQ(MergeLines("", "b\n", "c\n"), std::nullopt);
+  EXPECT_EQ(MergeLines("a\nb\nc\n", "A\nb\nc\n", "a\nB\nc\n"), conflict);
+  EXPECT_EQ(MergeLines("a\n", "a\nb\n", "a\nc\n"), conflict);
+  EXPECT_EQ(MergeLines("a\n", "b\n", "b"), conflict);
+  EXPECT_EQ(MergeLines("", "b\n", "c\n"), conflict);
+}
+
+// Random merges seldom have this. Git merges these cleanly.
+TEST(LineMergeTest, ReportsNoConflictIfDifferentEditsGiveTheSameLines) {
+  const std::unexpected doubt(LineMergeFailure::kDoubt);
+  EXPECT_EQ(MergeLines("a\nb\na\na\n", "a\na\nb\nb\na\n", "a\nb\na\n"), doubt);
+  EXPECT_EQ(MergeLines("b\na\na\nb\na\n", "b\nb\na\nb\n", "b\nb\na\nb\na\n"), doubt);
 }
 
 TEST(LineMergeTest, GivesUpWhereGitTurnsToAnotherAlgorithm) {

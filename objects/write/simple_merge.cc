@@ -1,4 +1,4 @@
-#include "objects/write/clean_merge.h"
+#include "objects/write/simple_merge.h"
 
 #include <algorithm>
 #include <array>
@@ -13,6 +13,7 @@
 #include "objects/format/object_hash.h"
 #include "objects/read/tree_zip.h"
 #include "objects/write/line_merge.h"
+#include "storage/base/check.h"
 
 namespace repotxn::objects {
 namespace {
@@ -73,16 +74,17 @@ class MergedTreeBuilder {
   std::string content_;
 };
 
-// Each step returns an empty id if only Git can tell.
-class CleanMerge {
+// Each step returns an empty id if only Git can tell. The walk goes on after a conflict, because a
+// doubt about any other name leaves the list of conflicts in doubt too.
+class SimpleMerge {
  public:
-  explicit CleanMerge(ObjectSource* source) : source_(*source) {}
+  explicit SimpleMerge(ObjectSource* source) : source_(*source) {}
 
   absl::StatusOr<ObjectId> MergeTrees(const MergedIds& ids, const std::string& prefix) {
-    if (our_directories_.size() == kCleanMergeDepthMax) return ObjectId();
+    if (our_directories_.size() == kSimpleMergeDepthMax) return ObjectId();
     for (const ObjectId& id : ids) {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectInfo info, MustExist(source_.Info(id)));
-      if ((bytes_ += info.size) > kCleanMergeBytesMax) return ObjectId();
+      if ((bytes_ += info.size) > kSimpleMergeBytesMax) return ObjectId();
     }
     our_directories_.push_back(ids[1]);
     MergedTreeBuilder tree;
@@ -93,7 +95,7 @@ class CleanMerge {
       for (const RawTreeEntry& each : entries) {
         if (!each.is_tree() && (each.standard_mode() & 0170000) != 0100000) return false;
       }
-      if (++names_ > kCleanMergeNamesMax) return false;
+      if (++names_ > kSimpleMergeNamesMax) return false;
       const MergedIds sides = {IdOfEntry(base), IdOfEntry(ours), IdOfEntry(theirs)};
       const std::string path = absl::StrCat(prefix, ours.name);
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId merged, ours.is_tree() ? MergeTrees(sides, path + "/")
@@ -110,6 +112,7 @@ class CleanMerge {
   }
 
   const std::vector<ObjectContent>& made() const { return made_; }
+  const std::vector<std::string>& conflicts() const { return conflicts_; }
 
  private:
   absl::StatusOr<ObjectId> MergeFiles(const MergedIds& ids, const std::string& path) {
@@ -130,15 +133,19 @@ class CleanMerge {
       REPOTXN_ASSIGN_OR_RETURN(texts[n], ReadIfSmall(ids[n]));
       if (texts[n] == nullptr) return ObjectId();
     }
-    std::optional<std::string> merged = MergeLines(*texts[0], *texts[1], *texts[2]);
-    return merged ? Keep(ids, {ObjectType::kBlob, *std::move(merged)}) : ObjectId();
+    auto merged = MergeLines(*texts[0], *texts[1], *texts[2]);
+    if (merged) return Keep(ids, {ObjectType::kBlob, *std::move(merged)});
+    if (merged.error() == LineMergeFailure::kDoubt) return ObjectId();
+    conflicts_.push_back(path);
+    // Our version holds the file's place in trees that are then dropped.
+    return ids[1];
   }
 
   absl::StatusOr<SharedBytes> ReadIfSmall(const ObjectId& blob) {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectInfo info, MustExist(source_.Info(blob)));
     bytes_ += info.size;
-    if (info.type != ObjectType::kBlob || info.size > kCleanMergeFileBytesMax ||
-        bytes_ > kCleanMergeBytesMax)
+    if (info.type != ObjectType::kBlob || info.size > kSimpleMergeFileBytesMax ||
+        bytes_ > kSimpleMergeBytesMax)
       return nullptr;
     return MustExist(ShareContent(source_, blob, ObjectType::kBlob));
   }
@@ -153,23 +160,28 @@ class CleanMerge {
   ObjectSource& source_;
   std::vector<ObjectId> our_directories_;  // From the root to the one that is being merged.
   std::vector<ObjectContent> made_;
+  std::vector<std::string> conflicts_;
   int names_ = 0;
   int64_t bytes_ = 0;
 };
 
 }  // namespace
 
-absl::StatusOr<std::optional<ObjectId>> MergeCleanly(ObjectBatch& batch, const ObjectId& base,
-                                                     const ObjectId& ours, const ObjectId& theirs) {
-  CleanMerge merge(&batch);
+absl::StatusOr<std::optional<MergedTree>> TrySimpleMerge(ObjectBatch& batch, const ObjectId& base,
+                                                         const ObjectId& ours,
+                                                         const ObjectId& theirs) {
+  SimpleMerge merge(&batch);
   const absl::StatusOr<ObjectId> tree = merge.MergeTrees({base, ours, theirs}, "");
   // Git can read larger objects.
   if (absl::IsOutOfRange(tree.status())) return std::nullopt;
   REPOTXN_RETURN_IF_ERROR(tree.status());
   if (tree->empty()) return std::nullopt;
+  // The order of regular trees is that of their full paths.
+  REPOTXN_DCHECK(std::ranges::is_sorted(merge.conflicts()));
+  if (!merge.conflicts().empty()) return MergedTree{ObjectId(), merge.conflicts()};
   for (const ObjectContent& object : merge.made())
     REPOTXN_RETURN_IF_ERROR(batch.AddUnchecked(object.type, object.content).status());
-  return *tree;
+  return MergedTree{*tree};
 }
 
 }  // namespace repotxn::objects
