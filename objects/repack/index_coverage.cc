@@ -9,12 +9,6 @@
 #include "objects/format/size_thresholds.h"
 
 namespace repotxn::objects {
-namespace {
-
-// The index must cover this many times as many objects as it leaves out.
-constexpr int64_t kCoveredRatioMin = 16;
-
-}  // namespace
 
 std::vector<std::string> PacksOfCurrentIndex(storage::FileSystem& fs,
                                              const storage::StorePath& repository,

@@ -6,6 +6,7 @@
 #ifndef REPOTXN_OBJECTS_INDEX_COVERAGE_H_
 #define REPOTXN_OBJECTS_INDEX_COVERAGE_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -13,6 +14,9 @@
 #include "storage/object_id.h"
 
 namespace repotxn::objects {
+
+// The index must cover this many times as many objects as it leaves out.
+inline constexpr int64_t kCoveredRatioMin = 16;
 
 // `packs` are the current packs of `repository`. Returns those that its multi-pack index names,
 // sorted, if the index is worth keeping. Returns none otherwise, and after any error. The checksum

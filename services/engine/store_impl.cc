@@ -74,7 +74,9 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
   // The adoption has checked the objects, as far as its caller wanted.
   importer.set_after_adoption([this](const RepositoryId& id) {
     const auto alone = [](const RepositoryId&) { return absl::OkStatus(); };
-    return inventories.Establish(id, ScanDepth::kNames, alone, nullptr);
+    absl::Status established = inventories.Establish(id, ScanDepth::kNames, alone, nullptr);
+    housekeeper.NoteAdopted(id);
+    return established;
   });
 }
 
@@ -143,6 +145,7 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
   state_->set_entry_observer([this](const EntryEffects& effects, wal::Lsn lsn) {
     history_->Record(effects, lsn);
     if (state_->gate() != nullptr) cache_->NoteEntry(effects, lsn);
+    if (maintenance_ != nullptr) maintenance_->housekeeper.NoteEntry(effects);
   });
   outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
   // A record must fit into a quarter of a segment, and the sequencer is made for small entries.

@@ -19,6 +19,7 @@
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
 #include "services/housekeeping/task_choice.h"
+#include "services/housekeeping/unindexed_objects.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"
 #include "storage/status_macros.h"
@@ -67,10 +68,7 @@ Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline*
       rules_(RulesOf(root->options())),
       jobs_(*transactions->stager()->pack_jobs()),
       workers_(root, {std::bind_front(&Housekeeper::NextSlice, this), std::bind_front(&Housekeeper::TendInBackground, this),
-                      std::bind_front(&Housekeeper::Relieve, this)}) {
-  // The founder has lost its bitmap, so the pool needs one soon. The delay lets the entry become visible.
-  state_->set_on_network_founded([this](const RepositoryId& pool) { workers_.AddAt(pool, root_->clock()->Monotonic() + absl::Seconds(1)); });
-}
+                      std::bind_front(&Housekeeper::Relieve, this)}) {}
 
 void Housekeeper::Start() {
   if (const absl::Duration interval = root_->options().housekeeping_interval; interval > absl::ZeroDuration()) {
@@ -86,13 +84,33 @@ void Housekeeper::NotePackAdded(const RepositoryState& repository) {
   workers_.Add(repository.id(), HasPile(repository, rules_));
 }
 
+void Housekeeper::NoteEntry(const EntryEffects& effects) {
+  // The delay lets the entry become visible.
+  const auto add = [this](const RepositoryId& id) { workers_.AddAt(id, root_->clock()->Monotonic() + absl::Seconds(1)); };
+  for (const wal::CreateRepository& created : effects.created) {
+    // The founder has lost its bitmap, so the pool needs one soon.
+    if (locks::IsNetworkPool(created.id, created.path)) add(created.id);
+  }
+  // A merge or a repack brings no new objects.
+  if (!effects.removed_packs.empty()) return;
+  for (const wal::AddPack& pack : effects.packs) {
+    if (HasManyObjects(pack) && HasRounds()) add(pack.id);
+  }
+}
+
+void Housekeeper::NoteAdopted(const RepositoryId& id) {
+  if (HasRounds() && DoManyLackIndexes(id)) workers_.Add(id, /*has_pile=*/false);
+}
+
 void Housekeeper::NoteRead(RepositoryState* repository) {
   // A node that only follows merges nothing; it may own the log later.
   if (rules_.packs_added_max == 0 || repository->were_packs_counted() || !pipeline_->refusal().ok()) return;
   const auto packs = state_->packs().NewestNames(repository->id());
   if (!packs.ok()) return;
   repository->NotePacksCounted();
-  if (static_cast<int64_t>(packs->size()) >= PacksMax(rules_)) workers_.Add(repository->id(), /*has_pile=*/false);
+  if (static_cast<int64_t>(packs->size()) >= PacksMax(rules_) || (HasRounds() && DoManyLackIndexes(repository->id()))) {
+    workers_.Add(repository->id(), /*has_pile=*/false);
+  }
 }
 
 bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const RepositorySizes& sizes) {
@@ -275,8 +293,13 @@ bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& 
   return !objects::PacksOfCurrentIndex(*root_->file_system(), layout::RepositoryDirectory(id), *packs, (*state)->format()).empty();
 }
 
+bool Housekeeper::DoManyLackIndexes(const RepositoryId& id) const {
+  // After an error, the indexes are still due at their interval.
+  return DoManyObjectsLackIndexes(*state_, id, HistoryOf(id).indexed_at).value_or(false);
+}
+
 bool Housekeeper::LacksOnlyFilters(const RepositoryId& id, RepositorySizes sizes) {
-  if (!std::exchange(sizes.lacks_path_filters, false)) return false;
+  if (!std::exchange(sizes.lacks_path_filters, false) || DoManyLackIndexes(id)) return false;
   const std::vector<TaskNeed> needs = WhatIsNeeded(sizes, rules_, root_->clock()->Now());
   return std::ranges::count(needs, HousekeepingTask::kIndexes, &TaskNeed::task) == 0 || CanIndexesWait(id, sizes);
 }
@@ -293,10 +316,15 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
     judged.oldest_cruft = absl::InfiniteFuture();
   }
   plan.needs = WhatIsNeeded(judged, rules_, now);
+  // Hardly any object takes fewer than 16 bytes, so a round need not look at a small repository twice.
+  const bool many_lack_indexes = judged.pack_bytes >= 16 * kManyObjects && DoManyLackIndexes(id);
+  if (many_lack_indexes && !std::ranges::contains(plan.needs, HousekeepingTask::kIndexes, &TaskNeed::task)) {
+    plan.needs.push_back({HousekeepingTask::kIndexes, "many objects are not indexed"});
+  }
   std::erase_if(plan.needs, [&](const TaskNeed& need) {
     // An idle repository is not downloaded for its upkeep, nor for that of its pool.
     if (IsEvicted(HoldIfCached(*state_, id, need.task).status())) return true;
-    return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
+    return need.task == HousekeepingTask::kIndexes && !many_lack_indexes && CanIndexesWait(id, plan.sizes);
   });
   records_.NoteNeeds(id, plan.needs, now);
   return plan;

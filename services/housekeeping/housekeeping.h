@@ -1,7 +1,7 @@
 // Keeps the repositories of a store in order: looks what each needs (txn/housekeeping_plan.h) and does it, each task as a
 // transaction or two like any other, so that it never holds a push back. Private to txn/.
 //
-// Workers of its own (housekeeping_workers.h) do it in the background: for a repository to which many packs were added at once,
+// Workers of its own (housekeeping_workers.h) do it in the background: for a repository that got many packs or objects at once,
 // and for all of them every housekeeping_interval. A worker does one task after another. Others may ask for tasks at any time,
 // beside the workers and one another: only the same task of the same repository is not done twice at once (task_records.h).
 // All tasks reserve their packs (txn/commit/pack_jobs.h).
@@ -37,6 +37,7 @@
 #include "storage/id128.h"
 #include "storage/wait_limit.h"
 #include "txn/commit/pack_jobs.h"
+#include "txn/format/entry_effects.h"
 #include "txn/housekeeping_plan.h"
 #include "txn/housekeeping_status.h"
 #include "txn/state/repository_state.h"
@@ -66,7 +67,12 @@ class Housekeeper {
 
   // A pack was added: asks for a merge when it is time.
   void NotePackAdded(const RepositoryState& repository) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Git is about to read it. Asks for a merge when a flood of pushes before the opening of the store has left many packs.
+  // The entry is about to become visible. Asks for the indexes of a new pool or a large pack. It does no I/O.
+  void NoteEntry(const EntryEffects& effects);
+  // Asks for the indexes of a repository that was just adopted, if it is large.
+  void NoteAdopted(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Git is about to read it. Asks for a merge when a flood of pushes before the opening of the store has left many packs, and
+  // for the indexes when many objects came without them.
   void NoteRead(RepositoryState* repository) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // A round over all repositories, here and now, paused or not: does what is needed. The first task that failed; what
@@ -115,6 +121,8 @@ class Housekeeper {
   void TendInBackground(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   void Relieve(const RepositoryId& id, PackJob::Scope scope) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Without rounds, the background tends only repositories that receive many packs.
+  bool HasRounds() const { return root_->options().housekeeping_interval > absl::ZeroDuration(); }
   bool GoesOn(bool is_background) const;
   absl::Status Tend(const RepositoryId& id, bool is_background) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::shared_ptr<RepositoryState>> Open(const RepositoryId& id);
@@ -123,6 +131,7 @@ class Housekeeper {
   bool CanLooseRefsWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the indexes are recent and leave out so little that a merge is no reason to update them.
   bool CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool DoManyLackIndexes(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
   bool LacksOnlyFilters(const RepositoryId& id, RepositorySizes sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
   TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run, bool is_background = false)

@@ -1,6 +1,7 @@
 #include "services/housekeeping/repository_sizes.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -44,20 +45,6 @@ absl::StatusOr<absl::Time> OldestCruft(storage::FileSystem& fs, const StorePath&
   return oldest;
 }
 
-// Of the files that Git derives from objects; the newest.
-absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& repository) {
-  absl::Time newest = absl::InfinitePast();
-  for (const absl::string_view name : {objects::kMultiPackIndex, objects::kCommitGraph, objects::kCommitGraphChain}) {
-    const auto info = fs.Stat(repository / name);
-    if (info.ok()) {
-      newest = std::max(newest, info->modified);
-    } else if (!absl::IsNotFound(info.status())) {
-      return info.status();
-    }
-  }
-  return newest;
-}
-
 absl::Status CountPack(storage::FileSystem& fs, const StorePacks& packs, const RepositoryId& id,
                        ObjectFormat format, absl::string_view name, bool has_times, std::vector<absl::Time>* added,
                        RepositorySizes* sizes) {
@@ -85,6 +72,30 @@ absl::Status CountPack(storage::FileSystem& fs, const StorePacks& packs, const R
 }
 
 }  // namespace
+
+absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& repository) {
+  absl::Time newest = absl::InfinitePast();
+  for (const absl::string_view name : {objects::kMultiPackIndex, objects::kCommitGraph, objects::kCommitGraphChain}) {
+    const auto info = fs.Stat(repository / name);
+    if (info.ok()) {
+      newest = std::max(newest, info->modified);
+    } else if (!absl::IsNotFound(info.status())) {
+      return info.status();
+    }
+  }
+  return newest;
+}
+
+absl::StatusOr<bool> IsShallow(storage::FileSystem& fs, const StorePath& repository) {
+  const auto shallow = fs.Stat(repository / "shallow");
+  if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
+  return shallow.ok() && shallow->size > 0;
+}
+
+absl::StatusOr<std::optional<RepositoryInventory>> NewestInventory(CommittedState& state, const RepositoryId& id) {
+  const std::shared_ptr<RepositoryState> open = state.repositories()->FindClosed(id) ? nullptr : state.FindState(id);
+  return open != nullptr ? open->Inventory() : state.inventories()->Load(id);
+}
 
 absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const StorePacks& packs, const RepositoryId& id,
                                                        ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at) {
@@ -117,9 +128,7 @@ absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, 
     ++sizes.packs_since_indexes;
     sizes.oldest_unindexed_pack = std::min(sizes.oldest_unindexed_pack, time);
   }
-  const auto shallow = fs.Stat(directory / "shallow");
-  if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
-  sizes.is_shallow = shallow.ok() && shallow->size > 0;
+  REPOTXN_ASSIGN_OR_RETURN(sizes.is_shallow, IsShallow(fs, directory));
   return sizes;
 }
 

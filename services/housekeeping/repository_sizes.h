@@ -4,12 +4,15 @@
 #ifndef REPOTXN_TXN_REPOSITORY_SIZES_H_
 #define REPOTXN_TXN_REPOSITORY_SIZES_H_
 
+#include <optional>
+
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "txn/housekeeping_plan.h"
 #include "txn/packs/store_packs.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -18,6 +21,12 @@ namespace repotxn::txn {
 // The indexes were last considered at `indexed_at`, which leaves no trace on the disk when the old ones stay.
 absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const StorePacks& packs, const RepositoryId& id,
                                                        ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at);
+
+// The time of the newest file that Git derives from objects.
+absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const storage::StorePath& repository);
+absl::StatusOr<bool> IsShallow(storage::FileSystem& fs, const storage::StorePath& repository);
+// It does not open the repository. Nothing if it has no inventory.
+absl::StatusOr<std::optional<RepositoryInventory>> NewestInventory(CommittedState& state, const RepositoryId& id);
 
 // Whether old unreachable objects are no reason for a repack at `now`: the last one had to leave them, and the ref history, which
 // keeps objects since `kept_since`, may still name them. That ends after one grace period, when other objects may have expired.

@@ -278,8 +278,6 @@ absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   if (effects.has_undeletion) inventories_.NoteMissing();
   for (const wal::CreateRepository& created : effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
-    if (on_network_founded_ && locks::IsNetworkPool(created.id, created.path))
-      on_network_founded_(created.id);
   }
   for (const RepositoryId& id : effects.objects_removed) {
     std::shared_ptr<RepositoryState> state = repositories_->Find(id);

@@ -112,11 +112,6 @@ class CommittedState {
   void set_entry_observer(std::function<void(const EntryEffects&, wal::Lsn)> observer) {
     entry_observer_ = std::move(observer);
   }
-  // `observer` gets the pool of each new fork network, just before that becomes visible. Set it
-  // before the first commit.
-  void set_on_network_founded(std::function<void(const RepositoryId&)> observer) {
-    on_network_founded_ = std::move(observer);
-  }
   // Drops versions that no snapshot from `oldest` on needs. Returns OverlayBytes().
   int64_t TrimVersions(wal::Lsn oldest);
   // During recovery, when nobody reads: keeps only the newest version of each file and row. Returns
@@ -158,7 +153,6 @@ class CommittedState {
   const std::function<void()> wake_background_;
   const std::function<void(const RepositoryId&)> on_purged_;
   std::function<void(const EntryEffects&, wal::Lsn)> entry_observer_;
-  std::function<void(const RepositoryId&)> on_network_founded_;
   const std::unique_ptr<storage::MetadataStore> metadata_;
   const std::unique_ptr<RowSpace> rows_;
   std::unique_ptr<StorePacks> packs_;
