@@ -41,7 +41,7 @@ std::string RepackReason(const RepositorySizes& sizes, const HousekeepingRules& 
   if (sizes.has_lent && !sizes.is_shallow && now - last > rules.unreachable_grace) {
     return "borrowers may have left objects behind";
   }
-  // Whether refs changed before the opening nobody remembers.
+  // Without a current record of the last repack, refs may have changed before the opening.
   const bool is_looked_at = sizes.is_shallow || sizes.repacked_at > absl::InfinitePast();
   if (!is_looked_at && sizes.oldest_pack < now - rules.unreachable_grace) {
     return "objects older than the grace, and no repack since the store was opened";

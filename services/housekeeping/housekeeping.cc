@@ -16,6 +16,7 @@
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/outgrown_pool.h"
 #include "services/housekeeping/ref_packer.h"
+#include "services/housekeeping/repack_record.h"
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
 #include "services/housekeeping/task_choice.h"
@@ -268,6 +269,13 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   sizes.has_lent = record.has_lent;
   sizes.lacks_path_filters |= record.filters.are_missing();
   sizes.refs_changed_since_repack = changed > record.repacked_lsn;
+  // Another process has repacked it, so this one has counted changes that are dealt with.
+  if (const auto repack = FindCurrentRepack(*state_, id, row->partition, record.repacked_at)) {
+    sizes.repacked_at = repack->started_at;
+    sizes.has_lent = repack->had_borrowers;
+    sizes.refs_changed_since_repack = false;
+    sizes.packs_added = 0;
+  }
   sizes.packs_rewritten_since_indexes = record.packs_rewritten_since_indexes;
   // A new pool has packs that were indexed while its founder had them.
   if (sizes.indexed_at == absl::InfinitePast() && locks::IsNetworkPool(id, row->path)) sizes.packs_rewritten_since_indexes = true;
@@ -404,12 +412,16 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
   result.status = records_.MarkRunning(id, task, LimitOf(run), is_background);
   if (!result.status.ok()) return result;
   // Before the look: what changes from here on counts for the next time.
-  const wal::Lsn seen = (*state)->changed_lsn();
+  const wal::Lsn seen = state_->committed_lsn();
   const int packs_seen = (*state)->packs_added();
   const bool is_partial = task == HousekeepingTask::kMergePacks && !run.all;
   const PackJob::Scope scope = is_partial ? PackJob::Scope::kFreePacksAndLooseObjects : PackJob::Scope::kAllPacks;
   DoTask(state->get(), run, {scope, is_background}, &result);
   result.duration = root_->clock()->Monotonic() - begun;
+  if (task == HousekeepingTask::kRepack && result.is_success()) {
+    const absl::Status recorded = RecordRepack(*transactions_, id, seen, result, LimitOf(run));
+    if (!recorded.ok()) storage::LogInfo(absl::StrCat("cannot record the repack of repository ", id.ToHex(), ": ", recorded.message()));
+  }
   if ((*state)->CheckNotPurged().ok()) {
     // The history comes first, because whoever waits for the task to end plans with it next.
     const FilterRetries filters = NoteResult(**state, seen, packs_seen, result, is_background);

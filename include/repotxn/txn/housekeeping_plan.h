@@ -4,13 +4,13 @@
 //   pack-refs    more loose refs than loose_refs_max.
 //   merge-packs  packs_added_max packs came since the last merge, there are twice as many in all, or loose objects are there.
 //   repack       something was pushed since the last one, and that is repack_interval ago; or a cruft pack holds objects
-//                older than the grace, and the last one is repack_interval ago; or there was none since the store was opened,
+//                older than the grace, and the last one is repack_interval ago; or none is known (see `repacked_at`),
 //                and objects are older than the grace. Never for loose objects alone.
 //                Also when it had borrowers at the last one, and that is longer ago than the grace.
 //   indexes      packs were rewritten by a merge or a repack; packs_added_max packs are younger than the indexes, or one has
 //                been for indexes_interval; the commit-graph is foreign or lacks filters.
 //                Store::PlanHousekeeping() puts it off while a large multi-pack-index covers nearly
-//                all objects (docs/internals/packs.md).
+//                all objects, and adds it when many objects lack indexes (docs/internals/packs.md).
 //
 // Thread-compatible.
 #ifndef REPOTXN_TXN_HOUSEKEEPING_PLAN_H_
@@ -54,7 +54,7 @@ struct RepositorySizes {
   int64_t keep_files = 0;
   int64_t borrows = 0;  // repositories that it borrows from directly
   bool is_shallow = false;
-  // Since the store was opened.
+  // Since the store was opened. An earlier repack counts while the repository is as it left it.
   absl::Time repacked_at = absl::InfinitePast();
   bool refs_changed_since_repack = false;
   bool packs_rewritten_since_indexes = false;

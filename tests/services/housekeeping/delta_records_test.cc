@@ -55,14 +55,16 @@ class DeltaRecordsTest : public ::testing::Test {
     EXPECT_EQ(packs.size(), 1U);
     return packs.at(0);
   }
-  // Returns how many records there were.
+  // Returns how many packs had a record.
   size_t LoseRecords() {
     const auto transaction = world_.store().Begin({}).value();
     ActiveTransaction& active = ActiveTransaction::Of(*transaction);
     StagedRepository& repository = *active.Touch(id_).value();
     EXPECT_OK(StageRemovalOfOrigins(active.committed(), transaction->snapshot_lsn(), &repository));
     EXPECT_OK(transaction->Commit().status);
-    return repository.operations.size();
+    return static_cast<size_t>(std::ranges::count_if(repository.operations, [](const auto& each) {
+      return std::get<wal::DeleteKey>(each).key.contains("/pack-");
+    }));
   }
 
   static constexpr HousekeepingTask kRepack = HousekeepingTask::kRepack;

@@ -311,5 +311,20 @@ TEST_P(NodeGitRaceTest, EqualsSerialExecutionWhereverTheLogGoes) {
 INSTANTIATE_TEST_SUITE_P(Race, NodeGitRaceTest, ::testing::ValuesIn(GitOperations()),
                          [](const auto& parameter) { return parameter.param.name; });
 
+TEST(FailoverHousekeepingTest, TheNewOwnerKnowsTheLastRepack) {
+  TwoStores two;
+  two.SetTheStage(0, "g");
+  const txn::RepositoryPath path = Path("g/r");
+  ASSERT_THAT(two.store(0).RunHousekeeping(path, {.all = true}), IsOk());
+  two.FollowAll();
+  two.MoveLog(0, 1, /*is_planned=*/false);
+  const txn::RepositorySizes sizes = two.store(1).PlanHousekeeping(path).value().sizes;
+  EXPECT_GT(sizes.repacked_at, absl::InfinitePast());
+  EXPECT_FALSE(sizes.refs_changed_since_repack);
+  EXPECT_EQ(sizes.packs_added, 0);
+  EXPECT_TRUE(sizes.has_lent);
+  two.ExpectSoundAndAlikeAtRest();
+}
+
 }  // namespace
 }  // namespace repotxn::testing
