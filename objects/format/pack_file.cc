@@ -18,9 +18,12 @@ namespace {
 constexpr uint32_t kPackMagic = 0x5041434b;  // "PACK"
 // Longest entry header: 10 bytes of type and size, then 10 of distance or 32 of id.
 constexpr size_t kEntryHeaderBytesMax = 42;
-constexpr size_t kInputBytes = 16 << 10;
+constexpr size_t kInputBytes = 64 << 10;
 // A larger entry is streamed, so that a damaged size costs no memory.
 constexpr int64_t kInflatedAtOnceBytesMax = 2 << 20;
+// Room for its content is reserved beforehand, which takes only addresses until it is filled.
+constexpr int64_t kReservedBytesMax = 256 << 20;
+constexpr int64_t kDeflateRatioMax = 1032;
 
 uint8_t ByteAt(absl::string_view bytes, size_t i) { return static_cast<uint8_t>(bytes[i]); }
 
@@ -275,6 +278,8 @@ absl::StatusOr<std::string> PackFile::InflateStreaming(int64_t offset, const Pac
   // A short prefix needs only a short read.
   std::string input(is_whole && bytes_max > 512 ? kInputBytes : 1024, '\0');
   int64_t at = offset + header.header_bytes;
+  const int64_t possible = std::clamp<int64_t>(EntriesEnd() - at, 0, kReservedBytesMax) * kDeflateRatioMax;
+  out.reserve(std::min(bytes_max, static_cast<size_t>(std::min(possible, kReservedBytesMax))));
   while (!stream.is_finished() && (is_whole || out.size() < bytes_max)) {
     const int64_t left = std::max<int64_t>(0, EntriesEnd() - at);
     const size_t wanted = std::min(input.size(), static_cast<size_t>(left));
