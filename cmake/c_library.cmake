@@ -1,10 +1,10 @@
 # The C interface: the internal archive repotxn_capi, which the tests link, and from it librepotxn.so.
 
 if(TARGET repotxn_daemon)
-  repotxn_library(capi FROM bindings/c COLD bindings/c DEPS daemon)
+  repotxn_library(capi FROM bindings/c DEPS daemon)
   target_compile_definitions(repotxn_capi PRIVATE REPOTXN_DAEMON=1 REPOTXN_CLUSTER=$<BOOL:${REPOTXN_CLUSTER}>)
 else()
-  repotxn_library(capi FROM bindings/c COLD bindings/c DEPS protocol)
+  repotxn_library(capi FROM bindings/c DEPS protocol)
   target_compile_definitions(repotxn_capi PRIVATE REPOTXN_DAEMON=0 REPOTXN_CLUSTER=0)
 endif()
 target_compile_definitions(repotxn_capi PRIVATE REPOTXN_VERSION_TEXT="${PROJECT_VERSION}")

@@ -13,6 +13,7 @@
 
 #include "absl/status/statusor.h"
 #include "objects/read/object_lookup.h"
+#include "objects/read/tree_listing.h"
 #include "txn/repository_objects.h"
 #include "txn/transaction.h"
 
@@ -41,6 +42,11 @@ class StoredObjects : public RepositoryObjects {
   // transaction's snapshot, of any type.
   virtual absl::StatusOr<bool> IsReached(const ObjectId& commit,
                                          absl::Span<const ObjectId> tips) = 0;
+
+  // As ReadTree(), without a copy. The result may outlive the store.
+  virtual absl::StatusOr<objects::TreeListing> ListTree(const ObjectId& oid) = 0;
+  // The sizes that Info() gives, at the fixed cost of one call.
+  virtual absl::StatusOr<std::vector<int64_t>> SizesOf(absl::Span<const ObjectId> oids) = 0;
 };
 
 // Store::KeepFilesOf() on this node's state, for a reader that starts no Git. Packs that wait in

@@ -1,11 +1,16 @@
 // Git objects in the C interface.
+#include <algorithm>
+#include <functional>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "bindings/c/arguments.h"
 #include "bindings/c/handles.h"
 #include "bindings/c/results.h"
+#include "storage/base/hex_digits.h"
 #include "storage/status_macros.h"
+#include "txn/stored_objects.h"
 
 namespace repotxn::capi {
 namespace {
@@ -13,14 +18,15 @@ namespace {
 static_assert(REPOTXN_COMMIT == static_cast<int>(objects::ObjectType::kCommit));
 static_assert(REPOTXN_TAG == static_cast<int>(objects::ObjectType::kTag));
 
-// Reads the object `oid` with one of the methods of RepositoryObjects.
-template <typename T>
-absl::StatusOr<T> ReadWith(absl::StatusOr<T> (txn::RepositoryObjects::*read)(const ObjectId&),
-                           repotxn_tx* tx, const repotxn_id& repository, const repotxn_oid& oid) {
+// Reads the object `oid` with one of the methods of StoredObjects.
+template <typename T, typename Objects>
+absl::StatusOr<T> ReadWith(absl::StatusOr<T> (Objects::*read)(const ObjectId&), repotxn_tx* tx,
+                           const repotxn_id& repository, const repotxn_oid& oid) {
   Input in;
   const ObjectId id = in.Oid("oid", oid);
   REPOTXN_RETURN_IF_ERROR(in.status());
-  REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+  REPOTXN_ASSIGN_OR_RETURN(auto* git,
+                           txn::StoredObjects::Of(tx->transaction, RepositoryOf(repository)));
   return (git->*read)(id);
 }
 
@@ -53,10 +59,11 @@ extern "C" repotxn_error* repotxn_resolve(repotxn_tx* tx, repotxn_id repository,
 extern "C" repotxn_error* repotxn_object_read(repotxn_tx* tx, repotxn_id repository,
                                               const repotxn_oid* oid, repotxn_object** object) {
   return Call({{"tx", tx}, {"oid", oid}, {"object", object}}, [&]() -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const auto raw,
+    REPOTXN_ASSIGN_OR_RETURN(auto raw,
                              ReadWith(&txn::RepositoryObjects::Read, tx, repository, *oid));
     Output out;
-    *object = out.Release(repotxn_object{static_cast<int32_t>(raw.type), out.Bytes(raw.content)});
+    const repotxn_bytes content = out.Hold(objects::ShareBytes(std::move(raw.content)));
+    *object = out.Release(repotxn_object{static_cast<int32_t>(raw.type), content});
     return absl::OkStatus();
   });
 }
@@ -152,10 +159,15 @@ extern "C" repotxn_error* repotxn_tree_read(repotxn_tx* tx, repotxn_id repositor
                                             const repotxn_oid* oid, repotxn_tree** tree) {
   return Call({{"tx", tx}, {"oid", oid}, {"tree", tree}}, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto entries,
-                             ReadWith(&txn::RepositoryObjects::ReadTree, tx, repository, *oid));
+                             ReadWith(&txn::StoredObjects::ListTree, tx, repository, *oid));
     Output out;
-    const auto* items = out.Array(entries, [&](const auto& entry) -> repotxn_tree_entry {
-      return {out.Bytes(entry.name), static_cast<uint32_t>(entry.mode), ToC(entry.oid)};
+    out.Hold(entries.content());
+    const auto* items = out.Array(entries, [](const objects::TreeListing::Entry& entry) {
+      repotxn_tree_entry item = {Borrow(entry.name), static_cast<uint32_t>(entry.mode), {}};
+      // As everywhere, the zero id becomes none.
+      if (std::ranges::any_of(entry.id, std::identity()))
+        storage::WriteHexDigits(entry.id, item.oid.hex);
+      return item;
     });
     *tree = out.Release(repotxn_tree{items, entries.size()});
     return absl::OkStatus();

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/verdict.h"
 #include "storage/base/client_message.h"
+#include "storage/base/hex_digits.h"
 #include "txn/format/lost_race.h"
 #include "txn/state/usability.h"
 
@@ -53,9 +54,15 @@ repotxn_ref_value Output::RefValue(const refs::RefValue& value) {
   return {ToC(value.oid()), Bytes(value.is_symbolic() ? value.target().text() : "")};
 }
 
+repotxn_bytes Output::Hold(std::shared_ptr<const std::string> content) {
+  REPOTXN_DCHECK(memory_->content == nullptr);
+  memory_->content = std::move(content);
+  return Borrow(*memory_->content);
+}
+
 repotxn_oid ToC(const ObjectId& oid) {
   repotxn_oid result = {};
-  if (!oid.IsZero()) oid.ToHex().copy(result.hex, sizeof(result.hex) - 1);
+  if (!oid.IsZero()) storage::WriteHexDigits(oid.bytes(), result.hex);
   return result;
 }
 

@@ -27,6 +27,8 @@ struct ResultMemory {
   std::pmr::monotonic_buffer_resource arena;
   // Of an error, so that one which a callback passes on keeps its payloads.
   absl::Status status;
+  // An object's content that the result points into. Others may share it.
+  std::shared_ptr<const std::string> content;
 };
 
 // What it returns lives as long as it does, or after Release() until repotxn_free().
@@ -36,6 +38,8 @@ class Output {
   repotxn_strings Strings(const std::vector<std::string>& strings);
   repotxn_oids Oids(const std::vector<ObjectId>& oids);
   repotxn_ref_value RefValue(const refs::RefValue& value);
+  // Keeps `content` alive in place of a copy. A result can hold one.
+  repotxn_bytes Hold(std::shared_ptr<const std::string> content);
 
   template <typename T>
   T* Copy(const T& value) {
@@ -43,10 +47,11 @@ class Output {
   }
 
   template <typename From, typename Convert>
-  auto* Array(const std::vector<From>& from, Convert convert) {
-    using T = std::invoke_result_t<Convert, const From&>;
-    T* const items = std::pmr::polymorphic_allocator<T>(&memory_->arena).allocate(from.size());
-    for (size_t i = 0; i < from.size(); ++i) new (items + i) T(convert(from[i]));
+  auto* Array(const From& from, Convert convert) {
+    using T = decltype(convert(from[0]));
+    const size_t count = from.size();
+    T* const items = std::pmr::polymorphic_allocator<T>(&memory_->arena).allocate(count);
+    for (size_t i = 0; i < count; ++i) new (items + i) T(convert(from[i]));
     return items;
   }
 

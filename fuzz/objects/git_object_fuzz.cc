@@ -13,6 +13,7 @@
 #include "objects/git_objects.h"
 #include "objects/read/object_links.h"
 #include "objects/read/revision.h"
+#include "objects/read/tree_listing.h"
 #include "objects/write/merge_output.h"
 #include "objects/write/object_rules.h"
 #include "objects/write/special_files.h"
@@ -52,7 +53,15 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const auto search = [&](const std::vector<uint32_t>* starts, const std::string& name) {
       return SearchTree(bytes, format, starts, name).value().value_or(RawTreeEntry()).bytes;
     };
+    REPOTXN_DCHECK(index == nullptr || TreeListing::Of(bytes, format, {.entries = index})->Copy() ==
+                                           *ParseTree(bytes, format));
+    absl::string_view rest = bytes;
     for (const TreeEntry& entry : ParseTree(bytes, format).value_or(std::vector<TreeEntry>())) {
+      RawTreeEntry raw;
+      const bool is_parsed = ParseRawTreeEntry(rest, format, &raw);
+      REPOTXN_DCHECK(is_parsed && raw.name == entry.name && raw.id == entry.oid.bytes() &&
+                     raw.standard_mode() == static_cast<uint32_t>(entry.mode));
+      rest.remove_prefix(raw.bytes.size());
       const absl::string_view found = search(index.get(), entry.name);
       REPOTXN_DCHECK(!found.empty() && found == search(nullptr, entry.name));
       REPOTXN_DCHECK(links.ok() && (entry.mode == EntryMode::kSubmodule ||

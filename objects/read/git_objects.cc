@@ -12,6 +12,7 @@
 #include "objects/format/raw_commit.h"
 #include "objects/format/raw_tree_entry.h"
 #include "objects/read/object_reader.h"
+#include "objects/read/tree_listing.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -163,14 +164,8 @@ absl::StatusOr<Tag> ParseTag(absl::string_view content, ObjectFormat format) {
 }
 
 absl::StatusOr<std::vector<TreeEntry>> ParseTree(absl::string_view content, ObjectFormat format) {
-  std::vector<TreeEntry> entries;
-  for (RawTreeEntry entry; !content.empty(); content.remove_prefix(entry.bytes.size())) {
-    if (!ParseRawTreeEntry(content, format, &entry) || entry.name.empty())
-      return absl::DataLossError("tree is malformed");
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(entry.id));
-    entries.push_back({std::string(entry.name), NormalizeMode(entry.mode), oid});
-  }
-  return entries;
+  REPOTXN_ASSIGN_OR_RETURN(const TreeListing listing, TreeListing::Of(content, format));
+  return listing.Copy();
 }
 
 absl::StatusOr<std::string> FormatCommit(const Commit& commit, ObjectFormat format) {

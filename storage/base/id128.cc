@@ -1,6 +1,7 @@
 #include "storage/id128.h"
 
 #include "absl/strings/str_cat.h"
+#include "storage/base/hex_digits.h"
 
 namespace repotxn::internal {
 namespace {
@@ -19,12 +20,8 @@ constexpr std::array<int8_t, 256> kHexValues = [] {
 }  // namespace
 
 std::string HexOf(const uint8_t* bytes, size_t size) {
-  static constexpr char kDigits[] = "0123456789abcdef";
   std::string hex(2 * size, '0');
-  for (size_t i = 0; i < size; ++i) {
-    hex[2 * i] = kDigits[bytes[i] >> 4];
-    hex[2 * i + 1] = kDigits[bytes[i] & 15];
-  }
+  storage::WriteHexDigits({reinterpret_cast<const char*>(bytes), size}, hex.data());
   return hex;
 }
 

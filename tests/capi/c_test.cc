@@ -265,6 +265,7 @@ TEST_F(CInterfaceTest, ResultsOutliveTheirStore) {
   EXPECT_STREQ(merge->conflicts.items[0].data, "f");
   EXPECT_STREQ(commit->parents.items[0].hex, tip_.oid.hex);
   EXPECT_STREQ(commit->committer.name.data, "Ann");
+  EXPECT_STREQ(tree->items[0].name.data, "f");
   EXPECT_STREQ(blob->content.data, "ours");
   EXPECT_STREQ(git->output.data, "first");
 }

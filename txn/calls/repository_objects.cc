@@ -86,7 +86,29 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::vector<objects::TreeEntry>> ReadTree(const ObjectId& oid) override {
-    return ParsePeeled(oid, ObjectType::kTree, objects::ParseTree);
+    REPOTXN_ASSIGN_OR_RETURN(const objects::TreeListing listing, ListTree(oid));
+    return listing.Copy();
+  }
+
+  absl::StatusOr<objects::TreeListing> ListTree(const ObjectId& oid) override {
+    const auto load = [&](ObjectView& view) -> absl::StatusOr<objects::CachedObject> {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, view.RequirePeeled(oid, ObjectType::kTree));
+      return objects::MustExist(objects::ShareTree(view, peeled));
+    };
+    REPOTXN_ASSIGN_OR_RETURN(objects::CachedObject tree, WithView(load));
+    const absl::string_view content = *tree.content;
+    return objects::TreeListing::Of(content, format_, std::move(tree));
+  }
+
+  absl::StatusOr<std::vector<int64_t>> SizesOf(absl::Span<const ObjectId> oids) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<std::vector<int64_t>> {
+      std::vector<int64_t> sizes;
+      for (const ObjectId& oid : oids) {
+        REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, view.Require(oid));
+        sizes.push_back(info.size);
+      }
+      return sizes;
+    });
   }
 
   absl::StatusOr<std::string> ReadBlob(const ObjectId& oid) override {
