@@ -1,11 +1,14 @@
 #include "objects/read/commit_log.h"
 
+#include <algorithm>
 #include <array>
 #include <queue>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/container/inlined_vector.h"
+#include "absl/hash/hash.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/path_filter.h"
@@ -141,23 +144,32 @@ absl::StatusOr<bool> ChangesPath(ObjectSource& source, CommitTable& commits, con
   return true;
 }
 
-absl::StatusOr<std::vector<ObjectId>> WalkByTime(ObjectSource& source, CommitTable& commits,
-                                                 const ObjectId& tip, const LoggedPath& path,
-                                                 const LogOptions& options) {
+struct WalkedHistory {
+  std::vector<ObjectId> listed;
+  bool has_ended = false;  // No commit follows those.
+};
+
+// Once it has listed `needed` commits, it visits at most as many again as it has by then. After an
+// error, `walked` has what came before that.
+absl::Status WalkByTime(ObjectSource& source, CommitTable& commits, const ObjectId& tip,
+                        const LoggedPath& path, const LogOptions& options, int64_t needed,
+                        WalkedHistory* walked) {
+  *walked = {};
   CommitMarks is_seen(commits.size());
   std::priority_queue<QueuedCommit> queue;
   uint32_t arrivals = 0;
-  std::vector<ObjectId> listed;
+  std::vector<ObjectId>& listed = walked->listed;
   CommitTable::Parents parents = {commits.PlaceOf(tip)};
-  for (int64_t visits = 0, skipped = 0;
-       std::ssize(listed) < options.limit && visits < options.visits_max; ++visits) {
+  for (int64_t visits = 0, skipped = 0, visits_max = options.visits_max;
+       std::ssize(listed) < options.limit && visits < visits_max; ++visits) {
     for (const uint32_t parent : parents) {
       if (std::exchange(is_seen[parent], 1) != 0) continue;
       REPOTXN_RETURN_IF_ERROR(commits.Load(parent));
       REPOTXN_ASSIGN_OR_RETURN(const uint64_t time, commits.TimeAt(parent));
       queue.push({time, ++arrivals, parent});
     }
-    if (queue.empty()) break;
+    walked->has_ended = queue.empty();
+    if (walked->has_ended) break;
     const uint32_t place = queue.top().place;
     queue.pop();
     parents = commits.ParentsAt(place);
@@ -167,20 +179,78 @@ absl::StatusOr<std::vector<ObjectId>> WalkByTime(ObjectSource& source, CommitTab
                                ChangesPath(source, commits, path, place, &parents));
       if (!changes) continue;
     }
-    if (skipped++ >= options.skip) listed.push_back(commits.IdAt(place));
+    if (skipped++ < options.skip) continue;
+    listed.push_back(commits.IdAt(place));
+    if (std::ssize(listed) == needed) visits_max = std::min(visits_max, 2 * (visits + 1));
   }
-  return listed;
+  return absl::OkStatus();
+}
+
+absl::Status WalkHistory(ObjectSource& source, const ObjectId& tip, const LogOptions& options,
+                         int64_t needed, WalkedHistory* walked) {
+  if (options.limit < 0 || options.skip < 0 || options.visits_max < 0)
+    return absl::InvalidArgumentError("invalid limit, skip or visits_max: expected zero or more");
+  REPOTXN_ASSIGN_OR_RETURN(const LoggedPath path, LoggedPath::Parse(options.path));
+  CommitTable commits;
+  return commits.Run(
+      source, [&] { return WalkByTime(source, commits, tip, path, options, needed, walked); });
 }
 
 }  // namespace
 
 absl::StatusOr<std::vector<ObjectId>> ListHistory(ObjectSource& source, const ObjectId& tip,
                                                   const LogOptions& options) {
-  if (options.limit < 0 || options.skip < 0 || options.visits_max < 0)
-    return absl::InvalidArgumentError("invalid limit, skip or visits_max: expected zero or more");
-  REPOTXN_ASSIGN_OR_RETURN(const LoggedPath path, LoggedPath::Parse(options.path));
-  CommitTable commits;
-  return commits.Run(source, [&] { return WalkByTime(source, commits, tip, path, options); });
+  WalkedHistory walked;
+  REPOTXN_RETURN_IF_ERROR(WalkHistory(source, tip, options, options.limit, &walked));
+  return std::move(walked.listed);
+}
+
+absl::StatusOr<std::vector<ObjectId>> ListHistoryPage(ObjectSource& source, const ObjectId& tip,
+                                                      const LogOptions& options, ObjectCache& cache,
+                                                      absl::string_view scope) {
+  // A history is kept in stretches. They overlap by the largest page, so that one has all of a
+  // page.
+  constexpr int64_t kStretchCommits = 32 << 10, kPageCommitsMax = 2 << 10;
+  LogOptions stretch = options;
+  stretch.skip -= options.skip % kStretchCommits;
+  stretch.limit = kStretchCommits + kPageCommitsMax;
+  // An entry has the question, the ids, and an extra byte if the history ends there. No question
+  // begins with another, so comparing them makes a collision of the keys harmless.
+  const std::string question =
+      absl::StrCat(scope.size(), " ", scope, tip.ToHex(), " ", stretch.skip, " ",
+                   options.follows_first_parent, " ", options.path.size(), " ", options.path);
+  const size_t id_bytes = tip.bytes().size();
+  if (options.skip <= 0 || options.limit <= 0 || options.limit > kPageCommitsMax ||
+      options.visits_max != INT64_MAX ||
+      !cache.MayKeep(question.size() + static_cast<size_t>(stretch.limit) * id_bytes))
+    return ListHistory(source, tip, options);
+
+  static const uint64_t kCacheScope = ObjectCache::NewScope();
+  const ObjectCache::Key key(kCacheScope,
+                             static_cast<int64_t>(absl::Hash<std::string>()(question)));
+  const int64_t first = options.skip - stretch.skip, needed = first + options.limit;
+  const size_t end = question.size() + static_cast<size_t>(needed) * id_bytes;
+  SharedBytes kept = cache.Find(key).value_or(CachedObject()).content;
+  if (kept == nullptr || !absl::StartsWith(*kept, question) ||
+      (kept->size() < end && (kept->size() - question.size()) % id_bytes == 0)) {
+    WalkedHistory walked;
+    const absl::Status status = WalkHistory(source, tip, stretch, needed, &walked);
+    // An error beyond the page is left to the page that meets it.
+    if (std::ssize(walked.listed) < needed) REPOTXN_RETURN_IF_ERROR(status);
+    std::string entry = question;
+    entry.reserve(question.size() + walked.listed.size() * id_bytes + 1);
+    for (const ObjectId& oid : walked.listed) entry.append(oid.bytes().data(), id_bytes);
+    if (walked.has_ended) entry.push_back('.');
+    kept = ShareBytes(std::move(entry));
+    cache.Keep(key, {.content = kept});
+  }
+  std::vector<ObjectId> page;
+  for (size_t at = question.size() + static_cast<size_t>(first) * id_bytes;
+       at + id_bytes <= std::min(end, kept->size()); at += id_bytes) {
+    REPOTXN_ASSIGN_OR_RETURN(page.emplace_back(),
+                             ObjectId::FromBytes({kept->data() + at, id_bytes}));
+  }
+  return page;
 }
 
 }  // namespace repotxn::objects

@@ -14,6 +14,14 @@ namespace repotxn::objects {
 absl::StatusOr<std::vector<ObjectId>> ListHistory(ObjectSource& source, const ObjectId& tip,
                                                   const LogOptions& options);
 
+// The same for a page after the first. The order depends on all that the walk has seen, so only a
+// walk from `tip` can find a page. This one goes on for as long again, and leaves the ids in
+// `cache` for the pages that follow. `scope` must tell the repository and its shallow commits from
+// all others.
+absl::StatusOr<std::vector<ObjectId>> ListHistoryPage(ObjectSource& source, const ObjectId& tip,
+                                                      const LogOptions& options, ObjectCache& cache,
+                                                      absl::string_view scope);
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_READ_COMMIT_LOG_H_

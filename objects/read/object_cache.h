@@ -9,6 +9,7 @@
 //
 // An entry says what an id or a place in a pack stands for, which never changes. It does not say
 // that a repository has the object, so nothing is invalidated when packs are merged or pruned.
+// The pages of a log keep their ids among the entries of readers (commit_log.h).
 //
 // Private to the library. Thread-safe.
 #ifndef REPOTXN_OBJECTS_READ_OBJECT_CACHE_H_

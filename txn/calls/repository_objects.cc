@@ -23,6 +23,7 @@
 #include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/object_view.h"
+#include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/stored_objects.h"
 #include "txn/written_objects.h"
@@ -157,7 +158,11 @@ class TransactionObjects final : public StoredObjects {
                                             const objects::LogOptions& options) override {
     return WithView([&](ObjectView& view) -> absl::StatusOr<std::vector<ObjectId>> {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, view.RequirePeeled(tip, ObjectType::kCommit));
-      return objects::ListHistory(view, commit, options);
+      if (options.skip == 0) return objects::ListHistory(view, commit, options);
+      REPOTXN_ASSIGN_OR_RETURN(const std::string shallow, ReadContentOrEmpty(txn_, id_, "shallow"));
+      return objects::ListHistoryPage(view, commit, options,
+                                      txn_.committed().packs().open_packs()->cache(),
+                                      absl::StrCat(id_.bytes(), shallow));
     });
   }
 

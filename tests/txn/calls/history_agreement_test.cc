@@ -189,6 +189,12 @@ void ExpectRandomAnswers(HistoryJudge& judge, const RepositoryId& id,
     if (random.Below(4) == 0) how.limit = static_cast<int64_t>(random.Below(5));
     if (random.Below(4) == 0) how.skip = static_cast<int64_t>(random.Below(5));
     logs.emplace_back(commits[commits.size() - 1 - random.Below(8)], how);
+    // Later pages come from what the walks for earlier ones have left, also in an earlier stage.
+    for (const int64_t skip : {3, 6, 9, 40, 1, 45}) {
+      if (!path.empty() && random.Below(3) != 0) continue;
+      logs.emplace_back(commits.back(),
+                        objects::LogOptions{path, 3, how.follows_first_parent, skip});
+    }
     // Neighbors have several bases most often.
     const size_t near = random.Below(commits.size() - 2);
     pairs.emplace_back(commits[near], commits[near + 1 + random.Below(2)]);
