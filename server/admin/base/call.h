@@ -47,6 +47,8 @@ struct Call {
   std::vector<std::string> hidden_refs = {};
   // Makes `output` fail, also while it waits for the client. It is called from another thread, and may be unset.
   std::function<void()> cut_off = {};
+  // The caller only sends the reply on, and so takes Reply::text as well as Reply::body.
+  bool takes_text = false;
 
   bool is_by_operator() const { return right == Right::kAdmin && prefix.is_whole_store(); }
 };
@@ -56,6 +58,8 @@ struct Reply {
   Json body = Json::object();
   // It stays outside the body, so that only ForOperator() can reveal it.
   std::string operator_message = {};
+  // Unless it is empty, it is the whole body as JSON text, and `body` has no field. Only a success has it.
+  std::string text = {};
 
   bool ok() const { return status >= 200 && status < 300; }
 };

@@ -6,19 +6,20 @@
 #include <cstdint>
 #include <stop_token>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/format/input_errors.h"
 #include "objects/read/object_graph.h"
 #include "server/admin/base/diff_output.h"
 #include "server/admin/base/json_fields.h"
+#include "server/admin/base/json_writer.h"
+#include "server/admin/base/page_token.h"
 #include "server/admin/routes/archive_threshold.h"
 #include "server/admin/routes/routes.h"
 #include "server/admin/routes/shown_content.h"
@@ -68,75 +69,89 @@ absl::StatusOr<Json> SendRawFile(const Call& call, const ShownContent& shown,
   return Json{{"id", entry.oid.ToHex()}};
 }
 
-absl::StatusOr<Json> TreeEntryJson(const ShownContent& shown, const objects::TreeEntry& entry) {
-  Json item;
-  SetBytes(item, "name", entry.name);
-  item["type"] = entry.mode == EntryMode::kDirectory   ? "tree"
-                 : entry.mode == EntryMode::kSubmodule ? "commit"
-                                                       : "blob";
-  item["mode"] = absl::StrFormat("%06o", static_cast<uint32_t>(entry.mode));
-  item["id"] = entry.oid.ToHex();
-  if (item["type"] == "blob") {
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
-                             objects::MustExist(shown.git().Info(entry.oid)));
-    item["size"] = info.size;
-  }
-  return item;
-}
-
-// A page's `next` is "COMMIT.COUNT", so that later pages do not depend on what is pushed meanwhile.
 struct ContentPage {
-  ObjectId commit;
-  int32_t skipped = 0;
+  CommitPageToken start;
   int limit = 0;
 
   static absl::StatusOr<ContentPage> Of(const Call& call, const ShownContent& shown) {
     ContentPage page;
     REPOTXN_ASSIGN_OR_RETURN(page.limit, LimitOf(call));
-    std::pair<std::string, std::string> after = {QueryOr(call, "rev", "HEAD"), ""};
+    std::string revision = QueryOr(call, "rev", "HEAD");
     if (const std::string given = QueryOr(call, "after", ""); !given.empty()) {
-      after = std::pair<std::string, std::string>(absl::StrSplit(given, absl::MaxSplits('.', 1)));
-      if (!absl::SimpleAtoi(after.second, &page.skipped) || page.skipped < 0)
+      const auto token = CommitPageToken::Parse(given);
+      if (!token)
         return FieldError("invalid value: expected the `next` of the previous page", "after");
+      page.start.skipped = token->skipped;
+      revision = token->commit.ToHex();
     }
-    REPOTXN_ASSIGN_OR_RETURN(page.commit, shown.ResolveCommit(after.first));
+    REPOTXN_ASSIGN_OR_RETURN(page.start.commit, shown.ResolveCommit(revision));
     return page;
   }
 
-  std::string After(const Json& listed) const {
-    return absl::StrCat(commit.ToHex(), ".", skipped + std::ssize(listed));
+  std::string After(size_t listed) const {
+    return CommitPageToken{start.commit, start.skipped + static_cast<int32_t>(listed)}.ToString();
   }
 };
 
-absl::StatusOr<Json> ListTree(const Call& call, const ShownContent& shown,
-                              const std::string& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const ContentPage page, ContentPage::Of(call, shown));
-  REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry tree, shown.git().FindPath(page.commit, path));
-  if (tree.mode != EntryMode::kDirectory) return objects::InvalidInput("path", path, "a directory");
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, shown.git().ReadTree(tree.oid));
-  Json body = {{"commit", page.commit.ToHex()}, {"id", tree.oid.ToHex()}};
-  Json listed = Json::array();
-  for (auto at = static_cast<size_t>(page.skipped); at < entries.size(); ++at) {
-    if (std::ssize(listed) == page.limit) {
-      body["next"] = page.After(listed);
-      break;
-    }
-    REPOTXN_ASSIGN_OR_RETURN(listed.emplace_back(), TreeEntryJson(shown, entries[at]));
-  }
-  body["entries"] = std::move(listed);
-  return body;
+bool IsBlobEntry(const objects::TreeEntry& entry) {
+  return entry.mode != EntryMode::kDirectory && entry.mode != EntryMode::kSubmodule;
 }
 
-Json IdentityJson(const objects::Identity& identity) {
-  Json item;
-  SetBytes(item, "name", identity.name.substr(0, kShownMessageBytesMax));
-  SetBytes(item, "email", identity.email.substr(0, kShownMessageBytesMax));
+absl::StatusOr<Reply> ListTree(const Call& call, const ShownContent& shown,
+                               const std::string& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const ContentPage page, ContentPage::Of(call, shown));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry tree,
+                           shown.git().FindPath(page.start.commit, path));
+  if (tree.mode != EntryMode::kDirectory) return objects::InvalidInput("path", path, "a directory");
+  REPOTXN_ASSIGN_OR_RETURN(const objects::TreeListing listing, shown.git().ListTree(tree.oid));
+  const auto skipped = static_cast<size_t>(page.start.skipped);
+  const std::vector<objects::TreeEntry> entries =
+      listing.Copy(skipped, static_cast<size_t>(page.limit));
+  std::vector<ObjectId> blobs;
+  for (const objects::TreeEntry& entry : entries) {
+    if (IsBlobEntry(entry)) blobs.push_back(entry.oid);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto sizes, objects::MustExist(shown.git().SizesOf(blobs)));
+  JsonWriter out;
+  out.BeginObject();
+  out.Id("commit", page.start.commit);
+  out.Id("id", tree.oid);
+  if (skipped + entries.size() < listing.size()) out.Bytes("next", page.After(entries.size()));
+  out.BeginArray("entries");
+  auto size = sizes.begin();
+  for (const objects::TreeEntry& entry : entries) {
+    out.BeginObject();
+    out.Bytes("name", entry.name);
+    out.Bytes("type", IsBlobEntry(entry)                    ? "blob"
+                      : entry.mode == EntryMode::kDirectory ? "tree"
+                                                            : "commit");
+    char octal[6];
+    for (int n = 0; n < 6; ++n)
+      octal[5 - n] = static_cast<char>('0' + (static_cast<uint32_t>(entry.mode) >> 3 * n & 7));
+    out.Bytes("mode", {octal, sizeof octal});
+    out.Id("id", entry.oid);
+    if (IsBlobEntry(entry)) out.Number("size", *size++);
+    out.EndObject();
+  }
+  out.EndArray();
+  out.EndObject();
+  return std::move(out).Finish(call);
+}
+
+absl::string_view ShownPart(absl::string_view text) {
+  return text.substr(0, kShownMessageBytesMax);
+}
+
+void WriteIdentity(absl::string_view role, const objects::Identity& identity, JsonWriter& out) {
+  out.BeginObject(role);
+  out.Bytes("name", ShownPart(identity.name));
+  out.Bytes("email", ShownPart(identity.email));
   // Git writes a zone as hours and minutes, such as -0730.
   int zone = 0;
   if (!absl::SimpleAtoi(identity.timezone, &zone) || zone <= -2400 || zone >= 2400) zone = 0;
-  item["time"] = absl::FormatTime(absl::RFC3339_sec, absl::FromUnixSeconds(identity.time),
-                                  absl::FixedTimeZone(zone / 100 * 3600 + zone % 100 * 60));
-  return item;
+  out.Bytes("time", absl::FormatTime(absl::RFC3339_sec, absl::FromUnixSeconds(identity.time),
+                                     absl::FixedTimeZone(zone / 100 * 3600 + zone % 100 * 60)));
+  out.EndObject();
 }
 
 // Returns false, and leaves `*text` unspecified, if it is not valid in `encoding`. Stops once it
@@ -174,38 +189,47 @@ objects::Commit InUtf8(objects::Commit commit) {
   return converted;
 }
 
-Json CommitJson(const ObjectId& oid, const objects::Commit& commit) {
-  Json item = {{"id", oid.ToHex()}, {"tree", commit.tree.ToHex()}, {"parents", Json::array()}};
-  for (const ObjectId& parent : commit.parents) item["parents"].push_back(parent.ToHex());
-  item["author"] = IdentityJson(commit.author);
-  item["committer"] = IdentityJson(commit.committer);
-  SetBytes(item, "message", commit.message.substr(0, kShownMessageBytesMax));
-  if (commit.message.size() > kShownMessageBytesMax) item["truncated"] = true;
-  return item;
+void WriteShownCommit(const ObjectId& oid, const objects::Commit& commit, JsonWriter& out) {
+  out.BeginObject();
+  out.Id("id", oid);
+  out.Id("tree", commit.tree);
+  out.BeginArray("parents");
+  for (const ObjectId& parent : commit.parents) out.Id({}, parent);
+  out.EndArray();
+  WriteIdentity("author", commit.author, out);
+  WriteIdentity("committer", commit.committer, out);
+  out.Bytes("message", ShownPart(commit.message));
+  if (commit.message.size() > kShownMessageBytesMax) out.Fields({{"truncated", true}});
+  out.EndObject();
 }
 
-absl::StatusOr<Json> ListCommits(const Call& call, const ShownContent& shown,
-                                 const std::string& path) {
+absl::StatusOr<Reply> ListCommits(const Call& call, const ShownContent& shown,
+                                  const std::string& path) {
   REPOTXN_ASSIGN_OR_RETURN(const ContentPage page, ContentPage::Of(call, shown));
   // One more than asked for tells whether there is a next page.
-  const objects::LogOptions options{.path = path, .limit = page.limit + 1, .skip = page.skipped};
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, shown.git().Log(page.commit, options));
-  Json body = Json::object();
-  Json listed = Json::array();
-  int64_t bytes = 0;
-  for (const ObjectId& oid : ids) {
-    if (std::ssize(listed) == page.limit || bytes > kLogPageBytes) {
-      body["next"] = page.After(listed);
-      break;
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, shown.git().Read(oid));
+  const objects::LogOptions options{
+      .path = path, .limit = page.limit + 1, .skip = page.start.skipped};
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids,
+                           shown.git().Log(page.start.commit, options));
+  JsonWriter out;
+  out.BeginObject();
+  out.BeginArray("commits");
+  size_t listed = 0;
+  for (int64_t bytes = 0;
+       listed < ids.size() && std::cmp_less(listed, page.limit) && bytes <= kLogPageBytes;
+       ++listed) {
+    const ObjectId& oid = ids[listed];
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object,
+                             objects::MustExist(shown.git().Read(oid)));
     REPOTXN_ASSIGN_OR_RETURN(objects::Commit commit,
                              objects::ParseCommit(object.content, oid.format()));
     bytes += std::ssize(object.content);
-    listed.push_back(CommitJson(oid, InUtf8(std::move(commit))));
+    WriteShownCommit(oid, InUtf8(std::move(commit)), out);
   }
-  body["commits"] = std::move(listed);
-  return body;
+  out.EndArray();
+  if (listed < ids.size()) out.Bytes("next", page.After(listed));
+  out.EndObject();
+  return std::move(out).Finish(call);
 }
 
 absl::StatusOr<Json> ShowDiff(const Call& call, const ShownContent& shown,
@@ -306,11 +330,15 @@ absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const ShownContent shown, ShownContent::Open(matched, *transaction));
   REPOTXN_RETURN_IF_ERROR(shown.fetchable());
-  absl::StatusOr<Json> body = kRead(matched.call, shown, path);
+  auto body = kRead(matched.call, shown, path);
   if (absl::IsDataLoss(body.status()) && !txn::IsEvicted(body.status()))
     matched.store.SuspectDamage(*txn::RepositoryPath::Parse(matched.owner));
   REPOTXN_RETURN_IF_ERROR(WithSizeCode(body.status()));
-  return Reply{200, *std::move(body)};
+  if constexpr (std::is_same_v<decltype(body), absl::StatusOr<Reply>>) {
+    return body;
+  } else {
+    return Reply{200, *std::move(body)};
+  }
 }
 
 }  // namespace

@@ -10,11 +10,11 @@
 #include "absl/strings/strip.h"
 #include "protocol/wire/ref_completer.h"
 #include "server/admin/base/json_fields.h"
+#include "server/admin/base/json_writer.h"
 #include "server/admin/base/page_token.h"
 #include "server/admin/routes/commit_reply.h"
 #include "server/admin/routes/hidden_refs.h"
 #include "server/admin/routes/routes.h"
-#include "services/bucket_cache.h"
 #include "storage/status_macros.h"
 #include "txn/bucket_options.h"
 #include "txn/ref_selection.h"
@@ -34,42 +34,62 @@ absl::StatusOr<RefName> NameOf(const Matched& matched) {
   return RefName::Parse(absl::StrCat("refs/", matched.item));
 }
 
-// The names of those `listed` refs whose objects have to be read to peel them.
-absl::StatusOr<absl::flat_hash_set<std::string>> UnpeeledAmong(txn::Transaction& transaction, const RepositoryId& id,
-                                                               const ListedRefs& listed, bool may_be_evicted) {
-  absl::flat_hash_set<std::string> names;
-  for (const auto& [name, value] : listed) {
-    if (value.is_object() && value.peeled().empty() && refs::MayPointToTag(name.text())) names.insert(name.text());
-  }
-  if (!may_be_evicted || names.empty()) return names;
-  // A packed ref says that it is no tag, which spares a download.
-  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection selection, txn::SelectRefs(transaction, id, std::vector(names.begin(), names.end())));
-  if (!selection.refs.IsPackedPeelingKnown()) return names;
-  absl::flat_hash_set<std::string> loose;
-  for (const refs::RefList::Override& ref : selection.refs.overrides()) {
-    if (names.contains(ref.name)) loose.insert(ref.name);
-  }
-  return loose;
+bool MayLackPeeled(const ListedRefs::value_type& ref) {
+  return ref.second.is_object() && refs::MayPointToTag(ref.first.view()) && ref.second.peeled().empty();
 }
 
-absl::StatusOr<Json> ToJson(const Matched& matched, txn::Transaction& transaction, const RepositoryId& id,
-                            const ListedRefs& listed) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto unpeeled, UnpeeledAmong(transaction, id, listed, matched.store.cache()->is_in_use()));
-  Json items = Json::array();
-  for (const auto& [name, value] : listed) {
-    refs::RefList::Override ref{.name = name.text(), .value = value};
-    if (unpeeled.contains(ref.name)) {
-      const absl::Status read = protocol::RefCompleter(transaction, id, /*peel=*/true).Complete(&ref);
-      // Whoever repairs a repository has to list the refs of its damaged objects.
-      const bool is_damage = absl::IsDataLoss(read) || absl::IsNotFound(read) || absl::IsFailedPrecondition(read);
-      if (!is_damage || txn::IsEvicted(read)) REPOTXN_RETURN_IF_ERROR(read);
-    }
-    Json& item = items.emplace_back();
-    SetBytes(item, "name", name.text());
-    SetBytes(item, "value", value.ToString());
-    if (!ref.value.peeled().empty() && refs::MayPointToTag(ref.name)) item["peeled"] = ref.value.peeled().ToHex();
+// A few prefixes that match the refs of `listed` that may lack their peeled ids. Outside the page they match only names that
+// begin with a name in it, so that selecting them costs about as much as the page.
+std::vector<std::string> PrefixesToPeel(const ListedRefs& listed) {
+  std::vector<std::string> prefixes;
+  const auto first = std::ranges::find_if(listed, MayLackPeeled);
+  const auto last = std::ranges::find_last_if(listed, MayLackPeeled).begin();
+  for (auto ref = first; ref != listed.end() && ref <= last; ++ref) {
+    const std::string& name = ref->first.text();
+    if (!prefixes.empty() && name.starts_with(prefixes.back())) continue;
+    const auto parts_from = [&](const RefName& other) { return std::ranges::mismatch(name, other.text()).in1 - name.begin(); };
+    prefixes.push_back(name.substr(0, static_cast<size_t>(std::max(parts_from(first->first), parts_from(last->first))) + 1));
   }
-  return items;
+  return prefixes;
+}
+
+// Gives each annotated tag among `listed` its peeled id. It reads no object for a packed ref that says it is no tag.
+absl::Status PeelListed(txn::Transaction& transaction, const RepositoryId& id, ListedRefs& listed) {
+  std::vector<std::string> prefixes = PrefixesToPeel(listed);
+  if (prefixes.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection selection, txn::SelectRefs(transaction, id, std::move(prefixes)));
+  absl::flat_hash_set<std::string> doubtful;
+  for (const refs::RefList::Override& ref : selection.refs.overrides()) doubtful.insert(ref.name);
+  // A loose tag may have been packed since it was listed.
+  selection.refs.ForEach([&, last = listed.back().first.view()](const refs::RefList::Ref& ref) {
+    if (!ref.peeled_hex.empty()) doubtful.emplace(ref.name);
+    return ref.name < last;
+  });
+  const bool is_known = selection.refs.IsPackedPeelingKnown();
+  if (is_known && doubtful.empty()) return absl::OkStatus();
+  protocol::RefCompleter completer(transaction, id, /*peel=*/true);
+  for (auto& each : listed) {
+    if (!MayLackPeeled(each) || (is_known && !doubtful.contains(each.first.text()))) continue;
+    refs::RefList::Override ref{.name = each.first.text(), .value = each.second};
+    const absl::Status read = completer.Complete(&ref);
+    // Whoever repairs a repository has to list the refs of its damaged objects.
+    const bool is_damage = absl::IsDataLoss(read) || absl::IsNotFound(read) || absl::IsFailedPrecondition(read);
+    if (!is_damage || txn::IsEvicted(read)) REPOTXN_RETURN_IF_ERROR(read);
+    each.second = std::move(ref.value);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status WriteRefs(txn::Transaction& transaction, const RepositoryId& id, ListedRefs listed, JsonWriter& out) {
+  REPOTXN_RETURN_IF_ERROR(PeelListed(transaction, id, listed));
+  for (const auto& [name, value] : listed) {
+    out.BeginObject();
+    out.Bytes("name", name.view());
+    value.is_object() ? out.Id("value", value.oid()) : out.Bytes("value", value.ToString());
+    if (!value.peeled().empty() && refs::MayPointToTag(name.view())) out.Id("peeled", value.peeled());
+    out.EndObject();
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::optional<RefValue>> ExpectedFrom(const std::optional<std::string>& text) {
@@ -110,8 +130,9 @@ absl::StatusOr<Reply> GetHead(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, transaction->ReadRef(id, RefName::Head()));
   REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(matched.call, *transaction, id));
   if (hidden.Hides(RefName::Head(), head)) return absl::NotFoundError("HEAD is hidden: reading it needs the right admin");
-  REPOTXN_ASSIGN_OR_RETURN(const Json items, ToJson(matched, *transaction, id, {{RefName::Head(), head}}));
-  return Reply{200, items.front()};
+  JsonWriter out;
+  REPOTXN_RETURN_IF_ERROR(WriteRefs(*transaction, id, {{RefName::Head(), head}}, out));
+  return std::move(out).Finish(matched.call);
 }
 
 absl::StatusOr<Reply> SetHead(const Matched& matched) {
@@ -128,14 +149,15 @@ absl::StatusOr<ListedRefs> ScanShownRefs(const Call& call, txn::Transaction& tra
   REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(call, transaction, id));
   const std::string prefix = QueryOr(call, "prefix", "");
   ListedRefs shown;
+  shown.reserve(static_cast<size_t>(limit));
   for (int step = limit;; step = std::max(limit, kRefsSkippedAtOnce)) {
-    REPOTXN_ASSIGN_OR_RETURN(const ListedRefs page, transaction.ScanRefs(id, prefix, after, step));
-    for (const auto& [name, value] : page) {
-      if (!hidden.Hides(name, value)) shown.emplace_back(name, value);
+    REPOTXN_ASSIGN_OR_RETURN(ListedRefs page, transaction.ScanRefs(id, prefix, after, step));
+    if (!page.empty()) after = page.back().first.text();
+    for (auto& ref : page) {
+      if (!hidden.Hides(ref.first, ref.second)) shown.push_back(std::move(ref));
       if (std::ssize(shown) == limit) return shown;
     }
     if (std::ssize(page) < step) return shown;
-    after = page.back().first.text();
   }
 }
 
@@ -146,14 +168,19 @@ absl::StatusOr<Reply> ListRefs(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   // One more ref tells whether there is a next page.
   REPOTXN_ASSIGN_OR_RETURN(auto refs, ScanShownRefs(matched.call, *transaction, id, after, limit + 1));
-  Reply reply;
-  reply.body["refs"] = Json::array();
+  Json next;
   if (std::ssize(refs) > limit) {
     refs.pop_back();
-    SetPageToken(reply.body, refs.back().first.text());
+    SetPageToken(next, refs.back().first.text());
   }
-  REPOTXN_ASSIGN_OR_RETURN(reply.body["refs"], ToJson(matched, *transaction, id, refs));
-  return reply;
+  JsonWriter out;
+  out.BeginObject();
+  out.BeginArray("refs");
+  REPOTXN_RETURN_IF_ERROR(WriteRefs(*transaction, id, std::move(refs), out));
+  out.EndArray();
+  if (!next.empty()) out.Fields(next);
+  out.EndObject();
+  return std::move(out).Finish(matched.call);
 }
 
 absl::StatusOr<Reply> GetRef(const Matched& matched) {
@@ -163,8 +190,9 @@ absl::StatusOr<Reply> GetRef(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const RefValue value, transaction->ReadRef(id, name));
   REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(matched.call, *transaction, id));
   if (value.is_absent() || hidden.Hides(name, value)) return absl::NotFoundError("ref does not exist");
-  REPOTXN_ASSIGN_OR_RETURN(const Json items, ToJson(matched, *transaction, id, {{name, value}}));
-  return Reply{200, items.front()};
+  JsonWriter out;
+  REPOTXN_RETURN_IF_ERROR(WriteRefs(*transaction, id, {{name, value}}, out));
+  return std::move(out).Finish(matched.call);
 }
 
 absl::StatusOr<Reply> PutRef(const Matched& matched) {

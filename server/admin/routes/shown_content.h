@@ -41,7 +41,7 @@ class ShownContent {
 
   const RepositoryId& id() const { return id_; }
   txn::Transaction& transaction() const { return *transaction_; }
-  txn::RepositoryObjects& git() const { return *git_; }
+  txn::StoredObjects& git() const { return *git_; }
   // kPermissionDenied if http.uploadpack forbids fetches.
   const absl::Status& fetchable() const { return fetchable_; }
 

@@ -32,6 +32,7 @@ void NoteReply(const admin::Json& body, RequestNotes* notes) {
 }
 
 void ReplyJson(const admin::Reply& reply, ResponseWriter& out) {
+  if (!reply.text.empty()) return out.Reply(reply.status, "application/json", reply.text);
   NoteReply(reply.body, &out.notes());
   out.Reply(reply.status, "application/json", admin::JsonText(reply.body),
             RetryHeaders(reply.status));

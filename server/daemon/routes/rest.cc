@@ -127,6 +127,7 @@ void RestApi::Handle(const admin::RouteMatch& match, const Caller& caller, const
   // A merge or a diff can keep Git busy for minutes, and its client's retry would start another.
   const bool is_content = match.rule != nullptr && match.rule->traits.is_content;
   if (is_content && request.hosted == nullptr) call.cancellation = request.cancellation;
+  call.takes_text = kind == admin::CallKind::kShort;
   if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(match, call, backup_host_), out);
   // Like a fetch, a download of content may finish while the server stops.
   LongCall running(kind, request, &body, &out, is_content ? call.cancellation : stop_.get_token());
