@@ -3,6 +3,7 @@ package repotxn
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -77,6 +78,32 @@ func TestRefsAreScannedInPages(t *testing.T) {
 		equal(t, len(must(app.ScanRefs("refs/heads/", mainRef, 1))), 0)
 		is(t, errorOf(app.ScanRefs("", "", 0)), ErrInvalidArgument)
 	})
+}
+
+func TestLongListingsKeepEachNameAndID(t *testing.T) {
+	for _, format := range []ObjectFormat{SHA1, SHA256} {
+		run(t, newStore(t), func(tx *Tx) {
+			app := must(tx.Create("app", &CreateOptions{ObjectFormat: format}))
+			var entries []TreeEntry
+			var edits []Edit
+			var refs []Ref
+			for n := 0; n < 200; n++ {
+				name := fmt.Sprintf("%03d%s", n, strings.Repeat("x", n))
+				blob := must(app.WriteObject(Object{BlobObject, []byte(name)}))
+				mode := []Mode{ModeFile, ModeExecutable}[n%2]
+				entries = append(entries, TreeEntry{name, mode, blob})
+				edits = append(edits, Edit{Path: name, Object: blob, Mode: mode})
+				// The longer of these do not fit into the memory that an arena keeps.
+				refs = append(refs, Ref{"refs/tags" + strings.Repeat("/"+name, 4), RefValue{Object: blob}})
+				ok(t, app.SetRef(refs[n].Name, blob))
+			}
+			listed := must(app.ReadTree(must(app.EditTree("", edits...))))
+			equal(t, must(app.Refs("refs/tags/")), refs)
+			runtime.GC()
+			equal(t, listed, entries)
+			equal(t, must(app.ReadTree(must(app.EditTree("")))), nil)
+		})
+	}
 }
 
 func TestChangesAreReadBackAndReachAConsumer(t *testing.T) {
