@@ -90,7 +90,7 @@ if(REPOTXN_PROGRAMS OR REPOTXN_CLUSTER)
   # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that
   # arrives in pieces.
   target_compile_definitions(repotxn_http PUBLIC BOOST_ASIO_DISABLE_CO_AWAIT PRIVATE BOOST_DISABLE_ASSERTS)
-  repotxn_library(admin FROM server/admin COLD server/admin DEPS protocol LINK nlohmann_json::nlohmann_json)
+  repotxn_library(admin FROM server/admin COLD server/admin/routes DEPS protocol LINK nlohmann_json::nlohmann_json)
   repotxn_library(cli FROM server/cli COLD server/cli DEPS admin http)
   if(REPOTXN_CLUSTER)
     set(cluster_support DEPS cluster)

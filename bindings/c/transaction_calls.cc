@@ -25,7 +25,9 @@ struct TransactionSettings {
 absl::StatusOr<TransactionSettings> SettingsOf(const repotxn_tx_options* options) {
   Input in;
   const auto given = in.Sized("options", options);
-  TransactionSettings settings{{}, in.Text("actor", given.actor), in.Text("origin", given.origin)};
+  TransactionSettings settings;
+  settings.actor = in.Text("actor", given.actor);
+  settings.origin = in.Text("origin", given.origin);
   txn::RunOptions& run = settings.run;
   run.retries_max = static_cast<int>(in.Number("retries", given.retries, run.retries_max));
   if (given.read_only) run.begin.access = txn::Access::kReadOnly;
