@@ -144,6 +144,9 @@ absl::StatusOr<bool> ChangesPath(ObjectSource& source, CommitTable& commits, con
   return true;
 }
 
+// Walking further ahead could use up the time that the caller needs for its page.
+constexpr int64_t kVisitsAheadMax = 100'000;
+
 struct WalkedHistory {
   std::vector<ObjectId> listed;
   bool has_ended = false;  // No commit follows those.
@@ -181,7 +184,8 @@ absl::Status WalkByTime(ObjectSource& source, CommitTable& commits, const Object
     }
     if (skipped++ < options.skip) continue;
     listed.push_back(commits.IdAt(place));
-    if (std::ssize(listed) == needed) visits_max = std::min(visits_max, 2 * (visits + 1));
+    if (std::ssize(listed) == needed)
+      visits_max = std::min(visits_max, visits + 1 + std::min(visits + 1, kVisitsAheadMax));
   }
   return absl::OkStatus();
 }
@@ -237,8 +241,9 @@ absl::StatusOr<std::vector<ObjectId>> ListHistoryPage(ObjectSource& source, cons
     const absl::Status status = WalkHistory(source, tip, stretch, needed, &walked);
     // An error beyond the page is left to the page that meets it.
     if (std::ssize(walked.listed) < needed) REPOTXN_RETURN_IF_ERROR(status);
-    std::string entry = question;
+    std::string entry;
     entry.reserve(question.size() + walked.listed.size() * id_bytes + 1);
+    entry += question;
     for (const ObjectId& oid : walked.listed) entry.append(oid.bytes().data(), id_bytes);
     if (walked.has_ended) entry.push_back('.');
     kept = ShareBytes(std::move(entry));
