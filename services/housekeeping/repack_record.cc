@@ -76,6 +76,8 @@ std::optional<RepackRecord> FindCurrentRepack(CommittedState& state, const Repos
   int64_t micros = 0;
   if (words.size() != 3 || !absl::SimpleAtoi(words[0], &micros)) return std::nullopt;
   const RepackRecord record{absl::FromUnixMicros(micros), words[1] != "0"};
+  // A time from a wrong clock would put off pruning until it has come.
+  if (record.started_at > state.root().clock()->Now()) return std::nullopt;
   if (record.started_at <= after || DigestOfContents(state, id) != words[2]) return std::nullopt;
   return record;
 }

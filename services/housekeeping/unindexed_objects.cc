@@ -54,7 +54,10 @@ absl::StatusOr<bool> DoManyObjectsLackIndexes(CommittedState& state, const Repos
     considered_at = std::max(considered_at, written_at);
   }
   int64_t lacking = 0;
-  for (const auto& [added_at, count] : packs) lacking += added_at > considered_at ? count : 0;
+  // A pack with a time from a wrong clock would be younger than any index.
+  const absl::Time latest = state.root().clock()->Now() + absl::Minutes(10);
+  for (const auto& [added_at, count] : packs)
+    lacking += added_at > considered_at && added_at <= latest ? count : 0;
   if (lacking < kManyObjects || all - lacking >= objects::kCoveredRatioMin * lacking) return false;
   // Indexes cover what the refs reach, so they wait until there is a ref beside HEAD.
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, NewestInventory(state, id));

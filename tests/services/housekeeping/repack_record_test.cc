@@ -100,6 +100,16 @@ TEST_P(RepackRecordTest, ARestartRepeatsNoRepack) {
   EXPECT_FALSE(IsRepackDue());
 }
 
+TEST_P(RepackRecordTest, ARecordFromAWrongClockIsIgnored) {
+  clock_.Advance(absl::Hours(365 * 24));
+  ASSERT_OK(
+      world_.store().RunHousekeeping(GitStore::Path("r"), {.tasks = {HousekeepingTask::kRepack}}));
+  world_.Close();
+  clock_.SetWallClock(clock_.Now() - absl::Hours(300 * 24));
+  Open();
+  EXPECT_TRUE(IsRepackDue());
+}
+
 TEST_P(RepackRecordTest, ARepackThatChangesNothingIsRemembered) {
   ASSERT_OK(world_.Push("work", "main~1", "r", "refs/heads/main", "^main~1"));
   Restart();

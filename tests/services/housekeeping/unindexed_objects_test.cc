@@ -81,6 +81,16 @@ TEST_F(UnindexedObjectsTest, IndexesAreDueForEachThousandObjects) {
   EXPECT_TRUE(AreDue());
 }
 
+TEST_F(UnindexedObjectsTest, APackFromAWrongClockDoesNotKeepThemDue) {
+  Reopen(/*has_workers=*/false);
+  world_.Create("r");
+  clock_.SetWallClock(clock_.Now() + absl::Hours(12));
+  Push("main");
+  clock_.SetWallClock(clock_.Now() - absl::Hours(12));
+  ASSERT_OK(world_.store().RunHousekeeping());
+  EXPECT_FALSE(AreDue());
+}
+
 TEST_F(UnindexedObjectsTest, ABorrowerGetsNoneForItsObjects) {
   const RepositoryId id = world_.Create("r");
   Push("main~799");
