@@ -110,8 +110,9 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const Reposito
   if (!pacer) return Scan(id, depth, at_full_speed, git);
   GitCheck unused;
   // A pass over all repositories must not fill the memory with their refs.
-  const absl::Cleanup close = [&, was_open = state_->repositories()->IsOpen(id)] {
-    if (!was_open) state_->repositories()->CloseIfIdle(id);
+  const absl::Cleanup close = [&, was_in_use = state_->repositories()->IsOpen(id) &&
+                                               !state_->repositories()->FindClosed(id)] {
+    if (!was_in_use) state_->repositories()->CloseIfIdle(id);
   };
   REPOTXN_ASSIGN_OR_RETURN(const auto state, Open(id));
   Damage corrupt;

@@ -147,10 +147,16 @@ std::vector<std::shared_ptr<RepositoryState>> RepositoryTable::All() const {
 }
 
 std::optional<ClosedRepository> RepositoryTable::FindClosed(const RepositoryId& id) const {
-  const storage::MutexLock lock(&mutex_);
-  const auto closed = closed_.find(id);
-  if (closed == closed_.end()) return std::nullopt;
-  return closed->second;
+  std::shared_ptr<RepositoryState> suspended;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (const auto closed = closed_.find(id); closed != closed_.end()) return closed->second;
+    // Whoever only counts must not wake a suspended one, which would load its refs and make it the most recently used.
+    const auto open = open_.find(id);
+    if (open == open_.end() || open->second.is_used || !open->second.suspended_bytes) return std::nullopt;
+    suspended = open->second.state;
+  }
+  return suspended->AsClosed();
 }
 
 int64_t RepositoryTable::open_count() const {

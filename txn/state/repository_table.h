@@ -37,7 +37,7 @@ class RepositoryTable {
       ABSL_LOCKS_EXCLUDED(mutex_);
   // The state if Get() was called since the store was opened, else nullptr.
   std::shared_ptr<RepositoryState> Find(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
-  // What is remembered of the repository if it was closed. Does not open it.
+  // What is remembered of the repository if it was closed or suspended. Does not count as a use.
   std::optional<ClosedRepository> FindClosed(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Closes what Get() and Find() were not asked for since the last call and nobody holds. Those that were used after

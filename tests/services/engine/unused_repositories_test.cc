@@ -98,6 +98,20 @@ TEST_F(UnusedRepositoriesTest, ALongerTimeIsKeptTo) {
   EXPECT_EQ(Open(), 0);
 }
 
+TEST_F(UnusedRepositoriesTest, HousekeepingDoesNotWakeASuspendedOne) {
+  txn::StoreOptions options = World::Options();
+  options.unused_repositories_kept = absl::Seconds(140);
+  world_.Drop();
+  ASSERT_THAT(world_.Open(options), IsOk());
+  world_.Refs(world_.Create("idle"));
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+  for (int n = 0; n < 2; ++n) PassTwoPeriods();
+  ASSERT_EQ(Open(), 1);
+  ASSERT_THAT(world_.store().PlanHousekeeping(*txn::RepositoryPath::Parse("idle")), IsOk());
+  PassTwoPeriods();
+  EXPECT_EQ(Open(), 0);
+}
+
 TEST_F(UnusedRepositoriesTest, OneWithoutAnInventoryIsClosedWhateverTheBudget) {
   txn::StoreOptions options = World::Options();
   options.unused_repositories_kept = absl::InfiniteDuration();
