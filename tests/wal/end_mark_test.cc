@@ -166,6 +166,16 @@ TEST_F(EndMarkTest, NoneIsWrittenOverAGroupThatIsUnderWay) {
   EXPECT_EQ(Recovered(&fs_), "2 entries, 0 torn");
 }
 
+TEST_F(EndMarkTest, AFailureToWriteItIsNoError) {
+  Live({2});
+  fault_.AddRule(FaultAt(FileOperation::kWriteAt));
+
+  EXPECT_OK(log_->Release());
+
+  EXPECT_FALSE(Newest().scan.has_end_mark);
+  EXPECT_EQ(Recovered(&fs_), "2 entries, 0 torn");
+}
+
 TEST_F(EndMarkTest, NoneIsWrittenAfterAGroupHasFailed) {
   Live({1});
   fault_.AddRule(FaultAt(FileOperation::kSync));

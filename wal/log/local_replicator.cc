@@ -5,7 +5,9 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment_window.h"
@@ -235,8 +237,11 @@ absl::Status LocalReplicator::Release() {
     mark = EncodeEndMark(current_, end_offset_);
     if (end_offset_ + std::ssize(mark) > segments_.back().file_bytes) return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(file_->WriteAt(end_offset_, mark));
-  return file_->Sync();
+  absl::Status marked = file_->WriteAt(end_offset_, mark);
+  if (marked.ok()) marked = file_->Sync();
+  // The mark only saves time, so the rest of the close must not depend on it.
+  if (!marked.ok()) storage::LogWarning(absl::StrCat("cannot mark the end of the log: ", marked.message()));
+  return absl::OkStatus();
 }
 
 absl::Status LocalReplicator::StagePayload(const TransactionId& /*id*/,
