@@ -27,8 +27,6 @@ namespace {
 
 // Every listing copies the refs that are not written yet, so more than these do not wait for packs.
 constexpr size_t kRefsBehindPacksMax = 1024;
-// Parsing fewer refs costs less than reading the row of their summary.
-constexpr size_t kSummarizedRefsMin = 100;
 // Estimates of the memory for an open repository, and for each loose ref or item of its inventory.
 constexpr size_t kOpenRepositoryBytes = 4096, kOpenItemBytes = 320;
 
@@ -104,23 +102,6 @@ std::optional<int64_t> RepositoryState::Suspend() {
   return static_cast<int64_t>(bytes);
 }
 
-std::optional<refs::BulkSummary> RepositoryState::RecallSummary() {
-  if (summary_) return summary_;
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (inventory_.get() == nullptr || inventory_.get()->refs.count < kSummarizedRefsMin) return std::nullopt;
-  }
-  if (inventories_->options().summary_of) summary_ = inventories_->options().summary_of(id_);
-  return summary_;
-}
-
-void RepositoryState::KeepSummary(const refs::RefImage& image) {
-  const std::optional<refs::BulkSummary> summary = image.summary();
-  if (!summary || summary == summary_ || summary->digest.count < kSummarizedRefsMin) return;
-  summary_ = summary;
-  if (inventories_ != nullptr && inventories_->options().note_summary) inventories_->options().note_summary(id_, *summary);
-}
-
 absl::Status RepositoryState::EnsureImage() {
   REPOTXN_RETURN_IF_ERROR(CheckReadable());
   if (Lock(&versions_)->disk() != nullptr) return absl::OkStatus();
@@ -136,9 +117,10 @@ absl::Status RepositoryState::ReloadImage() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.
+  const uint64_t ref_count = Lock(&inventory_)->ref_count();
   REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk,
-                           refs::LoadRefImage(*fs_, directory_, format_, RecallSummary()));
-  KeepSummary(*disk);
+                           refs::LoadRefImage(*fs_, directory_, format_, summary_.Recall(ref_count)));
+  summary_.Keep(*disk);
   for (const auto& [name, fault] : disk->faults()) {
     // Tables from Git may hold names such as ORIG_HEAD, which a store does not keep.
     if (!absl::IsDataLoss(fault) && !absl::StartsWith(name, "refs/")) continue;
@@ -270,7 +252,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched(RefCompa
   }
   // Sample hooks are most of the files of an imported repository. Nothing runs them, and whoever reads one compares it.
   expected->has_samples = comparison == RefComparison::kEachRef;
-  const KnownRefs known = [this, summary = RecallSummary()] {
+  const KnownRefs known = [this, summary = summary_.Recall(expected->inventory.refs.count)] {
     const storage::MutexLock lock(&mutex_);
     return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch(), summary};
   }();
@@ -280,7 +262,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched(RefCompa
                              return inventories_->options().changed_ref_files(id_);
                            }));
   if (!found.damage.empty() && !is_conclusive) return NotCaughtUpError();
-  if (found.image != nullptr) KeepSummary(*found.image);
+  if (found.image != nullptr) summary_.Keep(*found.image);
   packs_->Relist(id_);
   const storage::MutexLock lock(&mutex_);
   // What was found says nothing about an inventory that came meanwhile.
@@ -698,7 +680,7 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
 
 void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
                                   wal::Lsn oldest) {
-  KeepSummary(*disk);
+  summary_.Keep(*disk);
   const storage::MutexLock lock(&mutex_);
   SetPackedBytes(disk->packed_bytes());
   versions_.FinishBatch(batch, std::move(disk), oldest, storage::MutexBreaks(&mutex_));

@@ -41,6 +41,7 @@
 #include "txn/packs/store_packs.h"
 #include "txn/state/batch_pacing.h"
 #include "txn/state/inventory_state.h"
+#include "txn/state/known_summary.h"
 #include "txn/state/pack_counts.h"
 #include "txn/state/repository_versions.h"
 #include "txn/state/set_aside_state.h"
@@ -249,9 +250,6 @@ class RepositoryState : public PackCounts {
   absl::Status CheckAccessLatched(Allowed wanted) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::vector<FileDamage>> CompareLatched(RefComparison comparison) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  // The summary that is kept for the next load of the refs, and its replacement by that of `image`.
-  std::optional<refs::BulkSummary> RecallSummary() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
-  void KeepSummary(const refs::RefImage& image) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // Fails if the file at `path` was read from the disk as `found`, and the inventory has another.
   absl::Status CheckFileOnDisk(absl::string_view path, const FileState& found, const storage::FileInfo& info)
       ABSL_LOCKS_EXCLUDED(mutex_);
@@ -298,7 +296,7 @@ class RepositoryState : public PackCounts {
   std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
 
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
-  std::optional<refs::BulkSummary> summary_ ABSL_GUARDED_BY(latch_);
+  KnownSummary summary_ ABSL_GUARDED_BY(latch_){inventories_, id_};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
   RepositoryVersions versions_ ABSL_GUARDED_BY(mutex_);
