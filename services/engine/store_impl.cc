@@ -146,6 +146,11 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
     history_->Record(effects, lsn);
     if (state_->gate() != nullptr) cache_->NoteEntry(effects, lsn);
     if (maintenance_ != nullptr) maintenance_->housekeeper.NoteEntry(effects);
+    // An inventory that accepts an operator's changes replaces files without an entry for them.
+    if (applier_ != nullptr &&
+        std::ranges::contains(effects.inventories, InventoryChange::Start::kLogged,
+                              &InventoryChange::start))
+      applier_->snapshots()->InvalidateLazily();
   });
   outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
   // A record must fit into a quarter of a segment, and the sequencer is made for small entries.

@@ -181,7 +181,7 @@ std::shared_ptr<const SnapshotDirectory> SnapshotMaker::FindOrBeginBuilding(Repo
   const storage::MutexLock lock(&mutex_);
   while (true) {
     const auto it = newest_.find(repository->id());
-    if (it != newest_.end() && needed <= it->second.directory->lsn()) {
+    if (it != newest_.end() && needed <= it->second.directory->lsn() && it->second.invalidations == invalidations_.load()) {
       shared_.fetch_add(1, std::memory_order_relaxed);
       it->second.idle_rounds = 0;
       return it->second.directory;
@@ -205,9 +205,10 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Share(
   const storage::MutexLock lock(&mutex_);
   if (invalidations != invalidations_.load()) return made;
   Shared& newest = newest_[repository->id()];
-  if (newest.directory == nullptr || newest.directory->lsn() < made->lsn()) {
+  if (newest.directory == nullptr || newest.directory->lsn() < made->lsn() || newest.invalidations != invalidations) {
     dropped.push_back(std::exchange(newest.directory, made));
     newest.idle_rounds = 0;
+    newest.invalidations = invalidations;
   }
   if (newest_.size() > kKeptMax) {
     for (auto it = newest_.begin(); it != newest_.end() && newest_.size() > kKeptMax / 2;) {

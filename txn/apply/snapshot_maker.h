@@ -81,6 +81,8 @@ class SnapshotMaker {
 
   // Stops sharing the snapshots made so far: files of the repository have been repaired.
   void Invalidate(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same for a caller that must not wait or do I/O. It leaves their removal to later calls.
+  void InvalidateLazily() { ++invalidations_; }
 
   int64_t made() const { return made_.load(std::memory_order_relaxed); }
   int64_t shared() const { return shared_.load(std::memory_order_relaxed); }
@@ -107,6 +109,7 @@ class SnapshotMaker {
   struct Shared {
     std::shared_ptr<const SnapshotDirectory> directory;
     int idle_rounds = 0;
+    uint64_t invalidations = 0;  // The count before the directory was made.
   };
   absl::flat_hash_map<RepositoryId, Shared> newest_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<ExclusiveSnapshot>> released_ ABSL_GUARDED_BY(mutex_);  // The oldest comes first.

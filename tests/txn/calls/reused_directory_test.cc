@@ -137,6 +137,24 @@ TEST_P(ReusedDirectoryTest, AChangeBetweenTwoCommandsIsBlamedOnNeither) {
   EXPECT_NE(Directory(), first);
 }
 
+TEST_P(ReusedDirectoryTest, AnAcceptedFileReachesTheNextCommandAndSnapshot) {
+  ASSERT_OK(t_->PutFile(id_, "description", {"old"}));
+  CommitAndBegin();
+  const auto shared = [&] {
+    return world_.git().Run("cat " +
+                            store().ReadSnapshot(GitStore::Path("a")).value()->absolute_path() +
+                            "/description");
+  };
+  EXPECT_EQ(Shell("cat description"), "old");
+  EXPECT_EQ(shared(), "old");
+
+  world_.git().Run(absl::StrCat("printf new >new; mv new ", Live(), "/description"));
+  ASSERT_OK(store().AcceptDamage(id_, txn::Accepted::kRefsAndFiles));
+
+  InReader([&] { EXPECT_EQ(Shell("cat description"), "new"); });
+  EXPECT_EQ(shared(), "new");
+}
+
 TEST_P(ReusedDirectoryTest, APrunedPackIsNeitherKeptNorRead) {
   const ObjectId lost = Commit(base_, {Edit::Put("c", "lost")});
   Point("refs/heads/topic", lost);
