@@ -70,7 +70,8 @@ absl::StatusOr<std::vector<FileDamage>> CompareItems(storage::FileSystem& fs,
     if (damage.size() == kItemFindingsMax) break;
     const bool is_pack = IsPackItem(name);
     if (is_pack ? !expected.has_packs : expected.unwritten_files.contains(name)) continue;
-    const bool is_sample = name.starts_with("hooks/") && name.ends_with(".sample") && std::ranges::count(name, '/') == 1;
+    const bool is_sample = name.starts_with("hooks/") && name.ends_with(".sample") &&
+                           std::ranges::count(name, '/') == 1;
     if (is_sample && !expected.has_samples && !expected.suspects.contains(name)) continue;
     const bool reads_content =
         IsReadByComparison(name, item) || (!is_pack && expected.suspects.contains(name));

@@ -19,7 +19,7 @@ char* JsonWriter::Append(absl::string_view key, size_t bytes) {
   if (key.empty()) return out;
   *out++ = '"';
   std::memcpy(out, key.data(), key.size());
-  std::memcpy(out + key.size(), "\":", 2);
+  std::copy_n("\":", 2, out + key.size());
   return out + key.size() + 2;
 }
 
@@ -48,7 +48,7 @@ void JsonWriter::Bytes(absl::string_view key, absl::string_view bytes) {
     *out++ = '\\';
     *out++ = c == '\n' ? 'n' : c == '\t' ? 't' : c;
   }
-  std::memcpy(out, "\",", 2);
+  std::copy_n("\",", 2, out);
   size_ = static_cast<size_t>(out + 2 - text_.data());
   if (is_usual && (is_ascii || storage::IsUtf8(bytes))) return;
   // Other control characters and invalid UTF-8 are rare, so the library writes those.
@@ -63,7 +63,7 @@ void JsonWriter::Id(absl::string_view key, const ObjectId& oid) {
   char* const out = Append(key, digits + 3);
   *out = '"';
   storage::WriteHexDigits(oid.bytes(), out + 1);
-  std::memcpy(out + 1 + digits, "\",", 2);
+  std::copy_n("\",", 2, out + 1 + digits);
 }
 
 void JsonWriter::Number(absl::string_view key, int64_t number) {

@@ -19,7 +19,7 @@ namespace {
 class TangledCommits final : public ObjectSource {
  public:
   explicit TangledCommits(uint32_t count) {
-    std::mt19937 random(1);
+    std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp)
     for (uint32_t n = 0; n < count; ++n) {
       CommitHeader header{EmptyTree(format()), {}, random() % 9 == 0 ? random() % count : n};
       if (n > 0) header.parents.push_back(ids.back());
