@@ -52,7 +52,10 @@ class StorePacksTest : public ::testing::Test {
     repotxn::testing::PackBuilder builder(ObjectFormat::kSha1);
     for (const std::string& blob : blobs) builder.Add(objects::ObjectType::kBlob, blob);
     ASSERT_OK(storage::WriteFile(fs_, layout::PackFile(id, name, ".pack"), builder.Pack()));
-    ASSERT_OK(storage::WriteFile(fs_, layout::PackFile(id, name, ".idx"), builder.Index()));
+    // As in a store, a reader of an announced pack must never find half an index.
+    const storage::StorePath temporary = layout::RepositoryDirectory(id) / "index.tmp";
+    ASSERT_OK(storage::WriteFile(fs_, temporary, builder.Index()));
+    ASSERT_OK(fs_.Rename(temporary, layout::PackFile(id, name, ".idx")));
   }
   // Announces and places a pack, and returns the entry that is still to be published.
   EntryEffects Place(uint64_t lsn, const RepositoryId& id, const std::string& name,
