@@ -213,8 +213,13 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
   if (accepted && state->format() != ObjectFormat::kSha1 && inventory.Find("config") == nullptr)
     return absl::DataLossError(
         "cannot accept a missing config in a SHA-256 repository: put the file back");
-  if (progress->before_loss && (!old || inventory.LacksPacksOf(*old)))
+  if (progress->before_loss && (!old || inventory.LacksPacksOf(*old))) {
+    // A pack that came or went after the snapshot is no loss, and the commit would abort anyway.
+    REPOTXN_ASSIGN_OR_RETURN(const auto newest, state->SummaryOfInventory());
+    if (newest && newest->lsn > snapshot->lsn())
+      return absl::AbortedError("the repository has changed during the acceptance");
     REPOTXN_RETURN_IF_ERROR(progress->before_loss());
+  }
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   manifest.note.inventories.push_back({state->id(), inventory.Encode(), accepted.has_value()});
   return pipeline_->CommitOwn(manifest, snapshot->lsn()).status;
