@@ -8,7 +8,6 @@
 #include "bindings/c/arguments.h"
 #include "bindings/c/handles.h"
 #include "bindings/c/results.h"
-#include "storage/base/hex_digits.h"
 #include "storage/status_macros.h"
 #include "txn/stored_objects.h"
 
@@ -166,7 +165,7 @@ extern "C" repotxn_error* repotxn_tree_read(repotxn_tx* tx, repotxn_id repositor
       repotxn_tree_entry item = {Borrow(entry.name), static_cast<uint32_t>(entry.mode), {}};
       // As everywhere, the zero id becomes none.
       if (std::ranges::any_of(entry.id, std::identity()))
-        storage::WriteHexDigits(entry.id, item.oid.hex);
+        repotxn::internal::WriteHex(entry.id, item.oid.hex);
       return item;
     });
     *tree = out.Release(repotxn_tree{items, entries.size()});

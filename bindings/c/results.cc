@@ -6,7 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "locks/verdict.h"
 #include "storage/base/client_message.h"
-#include "storage/base/hex_digits.h"
 #include "txn/format/lost_race.h"
 #include "txn/state/usability.h"
 
@@ -62,7 +61,7 @@ repotxn_bytes Output::Hold(std::shared_ptr<const std::string> content) {
 
 repotxn_oid ToC(const ObjectId& oid) {
   repotxn_oid result = {};
-  if (!oid.IsZero()) storage::WriteHexDigits(oid.bytes(), result.hex);
+  if (!oid.IsZero()) repotxn::internal::WriteHex(oid.bytes(), result.hex);
   return result;
 }
 

@@ -1,7 +1,6 @@
 #include "storage/id128.h"
 
 #include "absl/strings/str_cat.h"
-#include "storage/base/hex_digits.h"
 
 namespace repotxn::internal {
 namespace {
@@ -19,9 +18,18 @@ constexpr std::array<int8_t, 256> kHexValues = [] {
 
 }  // namespace
 
+void WriteHex(absl::string_view bytes, char* out) {
+  // Without a table, the compiler can convert many bytes at once.
+  const auto digit = [](int value) { return static_cast<char>(value + (value > 9 ? 'a' - 10 : '0')); };
+  for (const char byte : bytes) {
+    *out++ = digit(byte >> 4 & 15);
+    *out++ = digit(byte & 15);
+  }
+}
+
 std::string HexOf(const uint8_t* bytes, size_t size) {
   std::string hex(2 * size, '0');
-  storage::WriteHexDigits({reinterpret_cast<const char*>(bytes), size}, hex.data());
+  WriteHex({reinterpret_cast<const char*>(bytes), size}, hex.data());
   return hex;
 }
 

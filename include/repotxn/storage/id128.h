@@ -22,6 +22,8 @@ namespace repotxn {
 
 namespace internal {
 std::string HexOf(const uint8_t* bytes, size_t size);
+// The same into `out`, for listings in which a string for each id would cost more than all else.
+void WriteHex(absl::string_view bytes, char* out);
 // Decodes exactly 2*size lower- or upper-case hex digits. Returns false on anything else.
 bool BytesOfHex(absl::string_view hex, uint8_t* bytes, size_t size);
 absl::Status MalformedId(absl::string_view what);

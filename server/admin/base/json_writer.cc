@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
-#include "storage/base/hex_digits.h"
 #include "storage/text/text_file.h"
 
 namespace repotxn::admin {
@@ -62,7 +61,7 @@ void JsonWriter::Id(absl::string_view key, const ObjectId& oid) {
   const size_t digits = 2 * oid.bytes().size();
   char* const out = Append(key, digits + 3);
   *out = '"';
-  storage::WriteHexDigits(oid.bytes(), out + 1);
+  repotxn::internal::WriteHex(oid.bytes(), out + 1);
   std::copy_n("\",", 2, out + 1 + digits);
 }
 
