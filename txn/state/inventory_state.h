@@ -31,7 +31,6 @@ class InventoryState {
   }
   // Null if the repository has none, or it is not loaded.
   const RepositoryInventory* get() const { return inventory_ ? &*inventory_ : nullptr; }
-  uint64_t ref_count() const { return inventory_ ? inventory_->refs.count : 0; }
 
   // Applies an entry, unless the stored row contained it already. Entries come in LSN order.
   void Apply(const InventoryChange& change, wal::Lsn lsn, bool begins_at_creation) {

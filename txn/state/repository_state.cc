@@ -29,6 +29,15 @@ namespace {
 constexpr size_t kRefsBehindPacksMax = 1024;
 // Estimates of the memory for an open repository, and for each loose ref or item of its inventory.
 constexpr size_t kOpenRepositoryBytes = 4096, kOpenItemBytes = 320;
+// Parsing fewer refs costs less than reading the row of their summary.
+constexpr size_t kSummarizedRefsMin = 100;
+
+void KeepSummary(const InventoryTable* table, const RepositoryId& id, const refs::RefImage& image,
+                 const std::optional<refs::BulkSummary>& known) {
+  const std::optional<refs::BulkSummary> summary = image.summary();
+  if (!summary || summary == known || summary->digest.count < kSummarizedRefsMin) return;
+  if (table != nullptr && table->options().note_summary) table->options().note_summary(id, *summary);
+}
 
 absl::StatusOr<FileState> ReadFileOnDisk(storage::FileSystem& fs, const storage::StorePath& directory, absl::string_view path,
                                          storage::FileInfo* seen = nullptr) {
@@ -117,10 +126,7 @@ absl::Status RepositoryState::ReloadImage() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.
-  const uint64_t ref_count = Lock(&inventory_)->ref_count();
-  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk,
-                           refs::LoadRefImage(*fs_, directory_, format_, summary_.Recall(ref_count)));
-  summary_.Keep(*disk);
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk, refs::LoadRefImage(*fs_, directory_, format_));
   for (const auto& [name, fault] : disk->faults()) {
     // Tables from Git may hold names such as ORIG_HEAD, which a store does not keep.
     if (!absl::IsDataLoss(fault) && !absl::StartsWith(name, "refs/")) continue;
@@ -252,7 +258,8 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched(RefCompa
   }
   // Sample hooks are most of the files of an imported repository. Nothing runs them, and whoever reads one compares it.
   expected->has_samples = comparison == RefComparison::kEachRef;
-  const KnownRefs known = [this, summary = summary_.Recall(expected->inventory.refs.count)] {
+  const bool is_summarized = expected->inventory.refs.count >= kSummarizedRefsMin && inventories_->options().summary_of;
+  const KnownRefs known = [this, summary = is_summarized ? inventories_->options().summary_of(id_) : std::nullopt] {
     const storage::MutexLock lock(&mutex_);
     return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch(), summary};
   }();
@@ -262,7 +269,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched(RefCompa
                              return inventories_->options().changed_ref_files(id_);
                            }));
   if (!found.damage.empty() && !is_conclusive) return NotCaughtUpError();
-  if (found.image != nullptr) summary_.Keep(*found.image);
+  if (found.image != nullptr) KeepSummary(inventories_, id_, *found.image, known.summary);
   packs_->Relist(id_);
   const storage::MutexLock lock(&mutex_);
   // What was found says nothing about an inventory that came meanwhile.
@@ -680,7 +687,7 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
 
 void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
                                   wal::Lsn oldest) {
-  summary_.Keep(*disk);
+  if (const auto before = disk_refs()) KeepSummary(inventories_, id_, *disk, before->summary());
   const storage::MutexLock lock(&mutex_);
   SetPackedBytes(disk->packed_bytes());
   versions_.FinishBatch(batch, std::move(disk), oldest, storage::MutexBreaks(&mutex_));

@@ -41,7 +41,6 @@
 #include "txn/packs/store_packs.h"
 #include "txn/state/batch_pacing.h"
 #include "txn/state/inventory_state.h"
-#include "txn/state/known_summary.h"
 #include "txn/state/pack_counts.h"
 #include "txn/state/repository_versions.h"
 #include "txn/state/set_aside_state.h"
@@ -296,7 +295,6 @@ class RepositoryState : public PackCounts {
   std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
 
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
-  KnownSummary summary_ ABSL_GUARDED_BY(latch_){inventories_, id_};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
   RepositoryVersions versions_ ABSL_GUARDED_BY(mutex_);
