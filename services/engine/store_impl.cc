@@ -150,7 +150,7 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
     if (applier_ != nullptr &&
         std::ranges::contains(effects.inventories, InventoryChange::Start::kLogged,
                               &InventoryChange::start))
-      applier_->snapshots()->InvalidateLazily();
+      applier_->snapshots()->Invalidate();
   });
   outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
   // A record must fit into a quarter of a segment, and the sequencer is made for small entries.

@@ -138,7 +138,7 @@ class RepairAttempt {
       REPOTXN_RETURN_IF_ERROR(CheckUnchanged());
       REPOTXN_RETURN_IF_ERROR(ChangeDirectories(*fs_, id_, own, wanted));
     }
-    parts_.snapshots->Invalidate(id_);
+    parts_.snapshots->Invalidate();
     return absl::OkStatus();
   }
 
@@ -316,7 +316,7 @@ class RepairAttempt {
       if (own_.files.contains(name)) REPOTXN_RETURN_IF_ERROR(KeepFiles({name}));
       REPOTXN_RETURN_IF_ERROR(InstallRepairedFile(*fs_, fetched, target));
     }
-    parts_.snapshots->Invalidate(id_);
+    parts_.snapshots->Invalidate();
     return true;
   }
 
@@ -330,7 +330,7 @@ class RepairAttempt {
       }();
       failure.Update(installed.status());
       if (!installed.value_or(false)) return false;
-      parts_.snapshots->Invalidate(id_);
+      parts_.snapshots->Invalidate();
       result_.repaired.emplace_back(kRefsItem);
       return true;
     };
@@ -448,7 +448,7 @@ class RepairAttempt {
       REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Add(id_));
     }
     absl::Status replaced = ReplacePlainFiles(*source, names);
-    parts_.snapshots->Invalidate(id_);
+    parts_.snapshots->Invalidate();
     for (const std::string& name : names) {
       if (replaced.ok()) {
         result_.repaired.push_back(name);

@@ -266,13 +266,6 @@ void SnapshotMaker::Release(std::unique_ptr<ExclusiveSnapshot> snapshot) {
   released_.erase(released_.begin());
 }
 
-void SnapshotMaker::Invalidate(const RepositoryId& id) {
-  Shared dropped;  // removed outside the mutex
-  const storage::MutexLock lock(&mutex_);
-  ++invalidations_;
-  if (auto node = newest_.extract(id)) dropped = std::move(node.mapped());
-}
-
 void SnapshotMaker::DropUnused(int idle_rounds_max) {
   std::vector<std::shared_ptr<const void>> dropped;
   const storage::MutexLock lock(&mutex_);

@@ -79,10 +79,8 @@ class SnapshotMaker {
   // The repositories whose loose refs have made snapshots costly since the last call (PackCounts::HaveLinksCostARewrite()).
   absl::flat_hash_set<RepositoryId> TakeCostly() ABSL_LOCKS_EXCLUDED(costly_mutex_);
 
-  // Stops sharing the snapshots made so far: files of the repository have been repaired.
-  void Invalidate(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same for a caller that must not wait or do I/O. It leaves their removal to later calls.
-  void InvalidateLazily() { ++invalidations_; }
+  // Stops reusing the snapshots made so far: files of a repository have been repaired or accepted. It neither waits nor does I/O.
+  void Invalidate() { ++invalidations_; }
 
   int64_t made() const { return made_.load(std::memory_order_relaxed); }
   int64_t shared() const { return shared_.load(std::memory_order_relaxed); }
