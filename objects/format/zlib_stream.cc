@@ -41,15 +41,17 @@ absl::Status ZlibStream::Feed(absl::string_view input, size_t bytes_max, std::st
   while (!is_finished_) {
     const size_t before = out->size();
     const size_t room = std::min(kStepBytes, bytes_max > before ? bytes_max - before : 0);
-    out->resize(before + room);
-    // With no room left one more call may still read the end of the stream; a byte that comes out
-    // then is too much.
-    stream.next_out = room > 0 ? reinterpret_cast<Bytef*>(out->data() + before) : &spare;
-    stream.avail_out = room > 0 ? static_cast<uInt>(room) : 1;
-    const int result = inflate(&stream, Z_NO_FLUSH);
+    int result = Z_OK;
+    out->resize_and_overwrite(before + room, [&](char* data, size_t) {
+      // With no room left one more call may still read the end of the stream; a byte that comes out
+      // then is too much.
+      stream.next_out = room > 0 ? reinterpret_cast<Bytef*>(data + before) : &spare;
+      stream.avail_out = room > 0 ? static_cast<uInt>(room) : 1;
+      result = inflate(&stream, Z_NO_FLUSH);
+      return room > 0 ? before + room - stream.avail_out : before;
+    });
     const size_t unused = stream.avail_out;
     *used = input.size() - stream.avail_in;
-    if (room > 0) out->resize(before + room - unused);
     if (result == Z_STREAM_END) is_finished_ = true;
     if (result == Z_MEM_ERROR) {
       return absl::ResourceExhaustedError("out of memory while decompressing");

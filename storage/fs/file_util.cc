@@ -40,15 +40,16 @@ absl::StatusOr<std::string> ReadFile(FileSystem& fs, const StorePath& path, int6
   size_t chunk = static_cast<size_t>(std::min(size, bytes_max)) + 1;
   while (true) {
     const size_t old_size = data.size();
-    data.resize(old_size + chunk);
-    REPOTXN_ASSIGN_OR_RETURN(const size_t read,
-                             file->ReadAt(static_cast<int64_t>(old_size),
-                                          absl::MakeSpan(data.data() + old_size, chunk)));
-    data.resize(old_size + read);
+    absl::StatusOr<size_t> read;
+    data.resize_and_overwrite(old_size + chunk, [&](char* bytes, size_t) {
+      read = file->ReadAt(static_cast<int64_t>(old_size), absl::MakeSpan(bytes + old_size, chunk));
+      return old_size + read.value_or(0);
+    });
+    REPOTXN_RETURN_IF_ERROR(read.status());
     if (static_cast<int64_t>(data.size()) > bytes_max) {
       return absl::OutOfRangeError(absl::StrCat("file is larger than ", bytes_max, " bytes"));
     }
-    if (read < chunk) return data;
+    if (*read < chunk) return data;
     chunk = kGrowBytes;
   }
 }
