@@ -60,7 +60,7 @@ func (r *Repository) Merge(ours, theirs ObjectID, options *MergeOptions) (Object
 			committer:   o.Committer.c(a),
 			message:     a.text(o.Message),
 		}
-		return C.repotxn_merge(tx, cID(r.ID), cValue(a, cOID(ours)), cValue(a, cOID(theirs)), &how, &result)
+		return C.repotxn_merge(tx, cID(r.ID), pointer(cOID(ours)), pointer(cOID(theirs)), &how, &result)
 	})
 	if err != nil {
 		return "", err
@@ -76,7 +76,7 @@ func (r *Repository) Merge(ours, theirs ObjectID, options *MergeOptions) (Object
 // CopyCommits stages in r what tip reaches in another repository, as before a merge from a fork.
 func (r *Repository) CopyCommits(from ID, tip ObjectID) error {
 	return r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
-		return C.repotxn_copy_commits(tx, cID(from), cID(r.ID), cValue(a, cOID(tip)))
+		return C.repotxn_copy_commits(tx, cID(from), cID(r.ID), pointer(cOID(tip)))
 	})
 }
 

@@ -19,10 +19,7 @@ type Row struct {
 func (tx *Tx) Keys() Keys { return Keys{tx: tx} }
 
 // Keys returns the keys of the repository, which are deleted with it.
-func (r *Repository) Keys() Keys {
-	id := cID(r.ID)
-	return Keys{r.tx, &id}
-}
+func (r *Repository) Keys() Keys { return Keys{r.tx, pointer(cID(r.ID))} }
 
 // Get returns nil if the key is absent. An empty value is not nil.
 func (k Keys) Get(key string) ([]byte, error) {

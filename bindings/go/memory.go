@@ -4,9 +4,9 @@ package repotxn
 import "C"
 
 import (
+	"bytes"
 	"context"
 	"math"
-	"runtime"
 	"runtime/cgo"
 	"strings"
 	"sync"
@@ -20,29 +20,6 @@ type arena struct {
 	blocks   unsafe.Pointer // Each block starts with the address of the previous one.
 	spare    []byte
 	cleanups []func()
-	kept     *[keptBytes]byte // The first spare memory of an arena from the pool.
-}
-
-const keptBytes = 512
-
-// Allocating and freeing C memory are calls into C themselves, which cost as much as a short read.
-// So the arguments of most calls go into memory that is used again.
-var arenas = sync.Pool{New: func() any {
-	a := &arena{kept: (*[keptBytes]byte)(C.malloc(keptBytes))}
-	runtime.SetFinalizer(a, func(a *arena) { C.free(unsafe.Pointer(a.kept)) })
-	return a
-}}
-
-// withArena runs f with an arena that ends when f does.
-func withArena(f func(*arena) *C.repotxn_error) error {
-	a := arenas.Get().(*arena)
-	defer func() {
-		a.free()
-		arenas.Put(a)
-	}()
-	*a.kept = [keptBytes]byte{}
-	a.spare = a.kept[:]
-	return takeError(f(a))
 }
 
 func (a *arena) alloc(size int) unsafe.Pointer {
@@ -67,7 +44,7 @@ func (a *arena) free() {
 		cleanup()
 	}
 	block := a.blocks
-	*a = arena{kept: a.kept}
+	*a = arena{}
 	for block != nil {
 		previous := *(*unsafe.Pointer)(block)
 		C.free(block)
@@ -91,13 +68,6 @@ func cArray[From, To any](a *arena, from []From, convert func(From) To) (*To, C.
 		unsafe.Slice(items, len(from))[i] = convert(from[i])
 	}
 	return items, C.size_t(len(from))
-}
-
-// cValue copies a value that has no Go pointer. Passing its own address to C would move it to the heap.
-func cValue[T any](a *arena, value T) *T {
-	p := (*T)(a.alloc(int(unsafe.Sizeof(value))))
-	*p = value
-	return p
 }
 
 func (a *arena) text(s string) C.repotxn_bytes { return cBytes(a, s) }
@@ -148,48 +118,14 @@ func goBytes(b C.repotxn_bytes) []byte       { return append([]byte{}, view(b)..
 func goString(b C.repotxn_bytes) string      { return string(view(b)) }
 func goStrings(s C.repotxn_strings) []string { return goSlice(s.items, s.count, goString) }
 
-func goSlice[From, To any](items *From, count C.size_t, convert func(From) To) []To {
-	to := newList[To](count)
+func goSlice[From, To any](items *From, count C.size_t, convert func(From) To) (to []To) {
+	if count > 0 {
+		to = make([]To, count)
+	}
 	for i, item := range unsafe.Slice(items, count) {
 		to[i] = convert(item)
 	}
 	return to
-}
-
-func newList[T any](count C.size_t) []T {
-	if count == 0 {
-		return nil
-	}
-	return make([]T, count)
-}
-
-// A textPool makes the strings of a listing without an allocation for each. They share blocks, which
-// are small because a string that is kept keeps its block.
-type textPool struct {
-	block []byte
-	used  int
-}
-
-func (p *textPool) add(text []byte) string {
-	const blockBytesMax = 8 << 10
-	if len(text) == 0 {
-		return ""
-	}
-	if len(text) > len(p.block)-p.used {
-		size := 2*len(p.block) + 256
-		if size > blockBytesMax {
-			size = blockBytesMax
-		}
-		if size < len(text) {
-			size = len(text)
-		}
-		p.block, p.used = make([]byte, size), 0
-	}
-	to := p.block[p.used:]
-	to = to[:copy(to, text)]
-	p.used += len(to)
-	// As in strings.Builder, these bytes are never written again.
-	return *(*string)(unsafe.Pointer(&to))
 }
 
 func free[T any](result *T) { C.repotxn_free(unsafe.Pointer(result)) }
@@ -213,19 +149,12 @@ func cOID(id ObjectID) (oid C.repotxn_oid) {
 	return oid
 }
 
-// digits views an id that the library has written.
-func digits(oid *C.repotxn_oid) []byte {
-	hex := (*[len(oid.hex)]byte)(unsafe.Pointer(oid))
-	switch {
-	case hex[0] == 0:
-		return nil
-	case hex[40] == 0:
-		return hex[:40]
-	}
-	return hex[:64]
+// goOID avoids C.GoString, which would move each id to the heap.
+func goOID(oid C.repotxn_oid) ObjectID {
+	hex := (*[len(oid.hex)]byte)(unsafe.Pointer(&oid))
+	return ObjectID(hex[:bytes.IndexByte(hex[:], 0)])
 }
 
-func goOID(oid C.repotxn_oid) ObjectID      { return ObjectID(digits(&oid)) }
 func goOIDs(oids C.repotxn_oids) []ObjectID { return goSlice(oids.items, oids.count, goOID) }
 
 // cMillis never rounds to zero, which would select the default.
@@ -269,6 +198,8 @@ func orZero[T any](options *T) (value T) {
 	return value
 }
 
+func pointer[T any](value T) *T { return &value }
+
 // A guard frees a C handle once it is closed and its last call has returned. Closing does not wait
 // for those calls, so a callback may do it.
 type guard struct {
@@ -307,5 +238,7 @@ func (g *guard) call(ctx context.Context, f func(*arena) *C.repotxn_error) error
 		return ErrClosed
 	}
 	defer g.leave(false)
-	return inContext(ctx, withArena(f))
+	var a arena
+	defer a.free()
+	return inContext(ctx, takeError(f(&a)))
 }

@@ -6,7 +6,6 @@ import "C"
 import (
 	"io"
 	"time"
-	"unsafe"
 )
 
 // An ObjectID is the 40 or 64 hex digits that name a Git object. The empty string is no object.
@@ -125,7 +124,7 @@ func (r *Repository) ReadPath(revision, path string) ([]byte, error) {
 func (r *Repository) ReadObject(id ObjectID) (Object, error) {
 	var object *C.repotxn_object
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
-		return C.repotxn_object_read(tx, cID(r.ID), cValue(a, cOID(id)), &object)
+		return C.repotxn_object_read(tx, cID(r.ID), pointer(cOID(id)), &object)
 	})
 	return take(object, func(o C.repotxn_object) Object {
 		return Object{ObjectType(o._type), goBytes(o.content)}
@@ -146,7 +145,7 @@ func (r *Repository) ReadBlob(id ObjectID, w io.Writer) error {
 	b := &bridge{writer: w}
 	return r.tx.stream(b, func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
 		write := C.repotxn_write_fn(C.repotxnGoWrite)
-		return C.repotxn_blob_read(tx, cID(r.ID), cValue(a, cOID(id)), write, a.context(b))
+		return C.repotxn_blob_read(tx, cID(r.ID), pointer(cOID(id)), write, a.context(b))
 	})
 }
 
@@ -168,7 +167,7 @@ func (r *Repository) Log(tip ObjectID, options LogOptions) ([]ObjectID, error) {
 		how := C.repotxn_log_options{size: C.sizeof_repotxn_log_options, path: a.text(options.Path),
 			limit: C.int64_t(options.Limit), follows_first_parent: C.bool(options.FirstParent),
 			skip: C.int64_t(options.Skip), visits_max: C.int64_t(options.VisitsMax)}
-		return C.repotxn_commit_log(tx, cID(r.ID), cValue(a, cOID(tip)), &how, &commits)
+		return C.repotxn_commit_log(tx, cID(r.ID), pointer(cOID(tip)), &how, &commits)
 	})
 	return take(commits, goOIDs), err
 }
@@ -177,7 +176,7 @@ func (r *Repository) Log(tip ObjectID, options LogOptions) ([]ObjectID, error) {
 func (r *Repository) ReadCommit(id ObjectID) (Commit, error) {
 	var commit *C.repotxn_commit
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
-		return C.repotxn_commit_read(tx, cID(r.ID), cValue(a, cOID(id)), &commit)
+		return C.repotxn_commit_read(tx, cID(r.ID), pointer(cOID(id)), &commit)
 	})
 	return take(commit, func(c C.repotxn_commit) Commit {
 		return Commit{goOID(c.tree), goOIDs(c.parents),
@@ -201,21 +200,12 @@ func (r *Repository) WriteCommit(c Commit) (ObjectID, error) {
 func (r *Repository) ReadTree(id ObjectID) ([]TreeEntry, error) {
 	var tree *C.repotxn_tree
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
-		return C.repotxn_tree_read(tx, cID(r.ID), cValue(a, cOID(id)), &tree)
+		return C.repotxn_tree_read(tx, cID(r.ID), pointer(cOID(id)), &tree)
 	})
-	return take(tree, goTree), err
-}
-
-func goTree(t C.repotxn_tree) []TreeEntry {
-	var texts textPool
-	items, entries := unsafe.Slice(t.items, t.count), newList[TreeEntry](t.count)
-	for i := range items {
-		c, entry := &items[i], &entries[i]
-		entry.Name = texts.add(view(c.name))
-		entry.Mode = Mode(c.mode)
-		entry.Object = ObjectID(texts.add(digits(&c.oid)))
+	entry := func(e C.repotxn_tree_entry) TreeEntry {
+		return TreeEntry{goString(e.name), Mode(e.mode), goOID(e.oid)}
 	}
-	return entries
+	return take(tree, func(t C.repotxn_tree) []TreeEntry { return goSlice(t.items, t.count, entry) }), err
 }
 
 // EditTree applies edits to a tree, to that of a commit, or to the empty tree for "". It returns
@@ -231,7 +221,7 @@ func (r *Repository) EditTree(base ObjectID, edits ...Edit) (ObjectID, error) {
 			return C.repotxn_edit{path: a.text(e.Path), content: content,
 				oid: cOID(e.Object), remove: C.bool(e.Remove), mode: C.uint32_t(e.Mode)}
 		})
-		return C.repotxn_tree_edit(tx, cID(r.ID), cValue(a, cOID(base)), items, count, &oid)
+		return C.repotxn_tree_edit(tx, cID(r.ID), pointer(cOID(base)), items, count, &oid)
 	})
 	return goOID(oid), err
 }

@@ -3,8 +3,6 @@ package repotxn
 // #include "bridge.h"
 import "C"
 
-import "unsafe"
-
 // A RefValue is an object, or the target of a symbolic ref. The zero value is an absent ref.
 type RefValue struct {
 	Object ObjectID
@@ -31,15 +29,7 @@ type RefUpdate struct {
 func goRefValue(v C.repotxn_ref_value) RefValue { return RefValue{goOID(v.oid), goString(v.target)} }
 
 func goRefs(l C.repotxn_refs) []Ref {
-	var texts textPool
-	items, refs := unsafe.Slice(l.items, l.count), newList[Ref](l.count)
-	for i := range items {
-		c, ref := &items[i], &refs[i]
-		ref.Name = texts.add(view(c.name))
-		ref.Object = ObjectID(texts.add(digits(&c.value.oid)))
-		ref.Target = texts.add(view(c.value.target))
-	}
-	return refs
+	return goSlice(l.items, l.count, func(c C.repotxn_ref) Ref { return Ref{goString(c.name), goRefValue(c.value)} })
 }
 
 func (v *RefValue) c(a *arena) *C.repotxn_ref_value {

@@ -54,17 +54,11 @@ type ForkOptions struct {
 func (tx *Tx) Repository(id ID) *Repository { return &Repository{id, tx} }
 
 func (tx *Tx) find(f func(*arena, *C.repotxn_tx, *C.repotxn_id) *C.repotxn_error) (*Repository, error) {
-	var id ID
-	err := tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
-		found := cValue(a, C.repotxn_id{})
-		failure := f(a, tx, found)
-		id = goID(*found)
-		return failure
-	})
-	if err != nil {
+	var id C.repotxn_id
+	if err := tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error { return f(a, tx, &id) }); err != nil {
 		return nil, err
 	}
-	return tx.Repository(id), nil
+	return tx.Repository(goID(id)), nil
 }
 
 // Open returns the repository at a path such as "team/app", or ErrNotFound.

@@ -93,7 +93,6 @@ func TestLongListingsKeepEachNameAndID(t *testing.T) {
 				mode := []Mode{ModeFile, ModeExecutable}[n%2]
 				entries = append(entries, TreeEntry{name, mode, blob})
 				edits = append(edits, Edit{Path: name, Object: blob, Mode: mode})
-				// The longer of these do not fit into the memory that an arena keeps.
 				refs = append(refs, Ref{"refs/tags" + strings.Repeat("/"+name, 4), RefValue{Object: blob}})
 				ok(t, app.SetRef(refs[n].Name, blob))
 			}

@@ -22,7 +22,7 @@ type TxOptions struct {
 }
 
 func (o TxOptions) c(a *arena, cancel *C.repotxn_cancel) *C.repotxn_tx_options {
-	return cValue(a, C.repotxn_tx_options{
+	return &C.repotxn_tx_options{
 		size:           C.sizeof_repotxn_tx_options,
 		read_only:      C.bool(o.ReadOnly),
 		retries:        cCount(o.Retries),
@@ -34,7 +34,7 @@ func (o TxOptions) c(a *arena, cancel *C.repotxn_cancel) *C.repotxn_tx_options {
 		at_least_lsn:   C.uint64_t(o.AtLeastLSN),
 
 		allows_stale_reads: C.bool(o.AllowStaleReads),
-	})
+	}
 }
 
 // A Tx reads one snapshot, together with its own changes, and commits all of them or none. A call
@@ -69,13 +69,14 @@ func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bo
 	}
 	tx := &Tx{ctx: ctx, store: s}
 	err := s.call(ctx, func(a *arena) (failure *C.repotxn_error) {
-		handle, id := cValue[*C.repotxn_tx](a, nil), cValue(a, C.repotxn_id{})
+		var handle *C.repotxn_tx
+		var id C.repotxn_id
 		if how := orZero(options).c(a, tx.lasting.cancel(ctx)); isFirstAttempt {
-			failure = C.repotxn_begin_first_attempt(s.c, how, handle, id)
+			failure = C.repotxn_begin_first_attempt(s.c, how, &handle, &id)
 		} else {
-			failure = C.repotxn_begin(s.c, how, handle, id)
+			failure = C.repotxn_begin(s.c, how, &handle, &id)
 		}
-		tx.c, tx.id = *handle, goID(*id)
+		tx.c, tx.id = handle, goID(id)
 		return failure
 	})
 	if err != nil {
@@ -128,7 +129,9 @@ func (tx *Tx) call(f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
 		if err := contextError(tx.ctx); err != nil {
 			return err
 		}
-		return inContext(tx.ctx, withArena(func(a *arena) *C.repotxn_error { return f(a, tx.c) }))
+		var a arena
+		defer a.free()
+		return inContext(tx.ctx, takeError(f(&a, tx.c)))
 	})
 }
 
