@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <stop_token>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -55,8 +54,8 @@ absl::Status CheckTakesDownload(const Call& call) {
   return absl::InvalidArgumentError("this route gives a download, which the caller does not take");
 }
 
-absl::StatusOr<Json> SendRawFile(const Call& call, const ShownContent& shown,
-                                 const std::string& path) {
+absl::StatusOr<Reply> SendRawFile(const Call& call, const ShownContent& shown,
+                                  const std::string& path) {
   REPOTXN_RETURN_IF_ERROR(CheckTakesDownload(call));
   if (path.empty()) return FieldError("missing required parameter", "path");
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId root, shown.Resolve(QueryOr(call, "rev", "HEAD")));
@@ -66,7 +65,7 @@ absl::StatusOr<Json> SendRawFile(const Call& call, const ShownContent& shown,
   REPOTXN_RETURN_IF_ERROR(txn::EndWithNextStream(shown.transaction(), shown.id()));
   REPOTXN_RETURN_IF_ERROR(
       txn::ReadBlobStream(shown.transaction(), shown.id(), entry.oid, call.output));
-  return Json{{"id", entry.oid.ToHex()}};
+  return Reply{200, {{"id", entry.oid.ToHex()}}};
 }
 
 struct ContentPage {
@@ -232,8 +231,8 @@ absl::StatusOr<Reply> ListCommits(const Call& call, const ShownContent& shown,
   return std::move(out).Finish(call);
 }
 
-absl::StatusOr<Json> ShowDiff(const Call& call, const ShownContent& shown,
-                              const std::string& path) {
+absl::StatusOr<Reply> ShowDiff(const Call& call, const ShownContent& shown,
+                               const std::string& path) {
   const std::string patch = QueryOr(call, "patch", "true");
   if (patch != "true" && patch != "false")
     return FieldError("invalid value: expected true or false", "patch");
@@ -265,11 +264,11 @@ absl::StatusOr<Json> ShowDiff(const Call& call, const ShownContent& shown,
   absl::string_view rest = output;
   REPOTXN_ASSIGN_OR_RETURN(body["files"], TakeChangedFiles(&rest));
   if (patch == "true") SetBytes(body, "patch", std::string(rest));
-  return body;
+  return Reply{200, std::move(body)};
 }
 
-absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
-                                 const std::string& path) {
+absl::StatusOr<Reply> SendArchive(const Call& call, const ShownContent& shown,
+                                  const std::string& path) {
   REPOTXN_RETURN_IF_ERROR(CheckTakesDownload(call));
   const std::string format = QueryOr(call, "format", "tar");
   if (format != "tar" && format != "tar.gz" && format != "zip")
@@ -306,7 +305,7 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
                    absl::StrCat("--prefix=", prefix, prefix.empty() ? "" : "/"), commit.ToHex()},
                   path, options)
           .status());
-  return Json{{"commit", commit.ToHex()}};
+  return Reply{200, {{"commit", commit.ToHex()}}};
 }
 
 // With `kIsTimed`, the read starts no Git, whose timeout bounds the others.
@@ -330,15 +329,11 @@ absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const ShownContent shown, ShownContent::Open(matched, *transaction));
   REPOTXN_RETURN_IF_ERROR(shown.fetchable());
-  auto body = kRead(matched.call, shown, path);
+  absl::StatusOr<Reply> body = kRead(matched.call, shown, path);
   if (absl::IsDataLoss(body.status()) && !txn::IsEvicted(body.status()))
     matched.store.SuspectDamage(*txn::RepositoryPath::Parse(matched.owner));
   REPOTXN_RETURN_IF_ERROR(WithSizeCode(body.status()));
-  if constexpr (std::is_same_v<decltype(body), absl::StatusOr<Reply>>) {
-    return body;
-  } else {
-    return Reply{200, *std::move(body)};
-  }
+  return body;
 }
 
 }  // namespace

@@ -9,11 +9,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
-#include "objects/format/raw_tree_entry.h"
 #include "objects/read/cached_reader.h"
-#include "objects/read/object_graph.h"
 #include "objects/read/revision.h"
+#include "objects/read/tree_zip.h"
 #include "protocol/fetch/fetch_policy.h"
+#include "protocol/fetch/fetch_reader.h"
 #include "protocol/push/push_judge.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
@@ -37,25 +37,21 @@ class ChangeCount {
     for (open_ = {{roots, 0}}; !open_.empty();) {
       const auto [pair, parent_bytes] = std::move(open_.back());
       open_.pop_back();
-      REPOTXN_RETURN_IF_ERROR(Count(pair, parent_bytes));
+      // The walk is depth-first, so the last path begins with that of the parent.
+      path_.resize(parent_bytes);
+      absl::StrAppend(&path_, path_.empty() ? "" : "/", pair[pair[0].oid.empty() ? 1 : 0].name);
+      REPOTXN_RETURN_IF_ERROR(Visit(pair));
+      if (entries_ <= limits_.entries && bytes_ <= limits_.bytes) continue;
+      return absl::ResourceExhaustedError(absl::StrCat(
+          "the ", limits_.what, " is too large: expected at most ", limits_.entries,
+          " files and directories of ", limits_.bytes >> 20, " MiB; ask for a path, or clone"));
     }
     return absl::OkStatus();
   }
 
  private:
-  absl::Status Count(const Pair& pair, size_t parent_bytes) {
-    // The walk is depth-first, so the last path begins with that of the parent.
-    path_.resize(parent_bytes);
-    absl::StrAppend(&path_, path_.empty() ? "" : "/", pair[pair[0].oid.empty() ? 1 : 0].name);
-    REPOTXN_RETURN_IF_ERROR(Visit(pair));
-    if (entries_ <= limits_.entries && bytes_ <= limits_.bytes) return absl::OkStatus();
-    return absl::ResourceExhaustedError(absl::StrCat(
-        "the ", limits_.what, " is too large: expected at most ", limits_.entries,
-        " files and directories of ", limits_.bytes >> 20, " MiB; ask for a path, or clone"));
-  }
-
   absl::Status Visit(const Pair& pair) {
-    std::array<std::vector<objects::TreeEntry>, 2> children;
+    std::array<ObjectId, 2> trees;
     for (size_t side = 0; side < pair.size(); ++side) {
       const objects::TreeEntry& entry = pair[side];
       if (entry.oid.empty()) continue;
@@ -75,40 +71,18 @@ class ChangeCount {
         large_->push_back({path_, entry.oid, info.size});
       }
       if (has_attributes) (*attributes_)[entry.oid] = info.size;
-      if (entry.mode != objects::EntryMode::kDirectory) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
-                               reader_.Read(entry.oid, objects::kObjectBytesMax));
-      REPOTXN_ASSIGN_OR_RETURN(children[side],
-                               objects::ParseTree(tree.content, entry.oid.format()));
+      if (entry.mode == objects::EntryMode::kDirectory) trees[side] = entry.oid;
     }
-    return AddDifferences(children[0], children[1]);
-  }
-
-  // Pairs the entries as Git does, even if a pushed tree is not sorted or has a name twice.
-  absl::Status AddDifferences(std::vector<objects::TreeEntry>& from,
-                              std::vector<objects::TreeEntry>& to) {
-    const auto precedes = [](const objects::TreeEntry& a, const objects::TreeEntry& b) {
-      return objects::SortsBefore({.name = a.name, .mode = std::to_underlying(a.mode)},
-                                  {.name = b.name, .mode = std::to_underlying(b.mode)});
+    const auto add = [&](const std::array<objects::RawTreeEntry, 2>& entries) {
+      if (objects::IsSameEntry(entries[0], entries[1])) return true;
+      const auto copy = [](const objects::RawTreeEntry& raw) -> objects::TreeEntry {
+        return {std::string(raw.name), objects::EntryMode{raw.standard_mode()}, IdOfEntry(raw)};
+      };
+      open_.emplace_back(Pair{copy(entries[0]), copy(entries[1])}, path_.size());
+      return ++entries_ <= limits_.entries;
     };
-    const size_t parent_bytes = path_.size();
-    for (auto before = from.begin(), after = to.begin();
-         before != from.end() || after != to.end();) {
-      const bool is_added =
-          before == from.end() || (after != to.end() && precedes(*after, *before));
-      const bool is_removed = !is_added && (after == to.end() || precedes(*before, *after));
-      Pair pair;
-      if (!is_added) pair[0] = std::move(*before++);
-      if (!is_removed) pair[1] = std::move(*after++);
-      if (pair[0] == pair[1]) continue;
-      ++entries_;
-      if (std::ranges::contains(pair, objects::EntryMode::kDirectory, &objects::TreeEntry::mode)) {
-        open_.emplace_back(std::move(pair), parent_bytes);
-      } else {
-        REPOTXN_RETURN_IF_ERROR(Count(pair, parent_bytes));
-      }
-    }
-    return absl::OkStatus();
+    protocol::LookupSource source(&reader_.lookup());
+    return objects::ZipTrees(source, trees, add).status();
   }
 
   objects::CachedReader reader_;
