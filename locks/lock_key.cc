@@ -54,14 +54,8 @@ LockKey LockKey::PathEntry(absl::string_view path) {
 LockKey LockKey::PathChildren(absl::string_view path) {
   return Make(KeyKind::kPathChildren, RepositoryId(), path);
 }
-LockKey LockKey::PathSubtree(absl::string_view path) {
-  return Make(KeyKind::kPathSubtree, RepositoryId(), path);
-}
 LockKey LockKey::Link(const RepositoryId& member, const RepositoryId& pool) {
   return Make(KeyKind::kLink, member, pool.bytes());
-}
-LockKey LockKey::LinksOfMember(const RepositoryId& member) {
-  return Make(KeyKind::kLinksOfMember, member, "");
 }
 LockKey LockKey::LinksToPool(const RepositoryId& pool) {
   return Make(KeyKind::kLinksToPool, pool, "");

@@ -84,9 +84,7 @@ struct LockKey {
                           absl::string_view end);
   static LockKey PathEntry(absl::string_view path);
   static LockKey PathChildren(absl::string_view path);
-  static LockKey PathSubtree(absl::string_view path);
   static LockKey Link(const RepositoryId& member, const RepositoryId& pool);
-  static LockKey LinksOfMember(const RepositoryId& member);
   static LockKey LinksToPool(const RepositoryId& pool);
   static LockKey Request(absl::string_view request_id);
 

@@ -82,6 +82,11 @@ class HistoryScript {
     return OneOf<6>({"", "a", "aa", "b", "ba", "c"}, byte);
   }
 
+  static LockKey OfKind(KeyKind kind, LockKey key) {
+    key.kind = kind;
+    return key;
+  }
+
   Lock PathLock(unsigned variant, LockKey entry, LockKey children, LockKey subtree) const {
     switch (variant % 8) {
       case 0:
@@ -146,7 +151,7 @@ class HistoryScript {
         return is_write ? Lock::Exclusive(std::move(link)) : Lock::Shared(std::move(link));
       }
       case 3:
-        return Lock::Shared(is_write ? LockKey::LinksOfMember(IdOf(name))
+        return Lock::Shared(is_write ? OfKind(KeyKind::kLinksOfMember, LockKey::LinksToPool(IdOf(name)))
                                      : LockKey::LinksToPool(IdOf(name)));
       case 4: {
         LockKey request = LockKey::Request(view);
@@ -175,7 +180,7 @@ class HistoryScript {
       case 3:
       case 4:
         return PathLock(variant, LockKey::PathEntry(view), LockKey::PathChildren(view),
-                        LockKey::PathSubtree(view));
+                        OfKind(KeyKind::kPathSubtree, LockKey::PathEntry(view)));
       case 5:
       case 6: {
         const std::string prefix = PrefixOf(name);
