@@ -11,7 +11,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "objects/read/object_graph.h"
 #include "objects/read/object_lookup.h"
 #include "objects/read/tree_listing.h"
 #include "txn/repository_objects.h"
@@ -47,6 +49,10 @@ class StoredObjects : public RepositoryObjects {
   virtual absl::StatusOr<objects::TreeListing> ListTree(const ObjectId& oid) = 0;
   // The sizes that Info() gives, at the fixed cost of one call.
   virtual absl::StatusOr<std::vector<int64_t>> SizesOf(absl::Span<const ObjectId> oids) = 0;
+  // Runs `read` as one call of the transaction. What it reads is not declared.
+  virtual absl::Status ReadWith(absl::FunctionRef<absl::Status(objects::ObjectSource&)> read) = 0;
+  // A read-only transaction otherwise assumes that the repository keeps its pools.
+  virtual void ForgetPools() = 0;
 };
 
 // Store::KeepFilesOf() on this node's state, for a reader that starts no Git. Packs that wait in

@@ -53,6 +53,15 @@ class MarkSpread {
   uint8_t MarksOf(uint32_t place) { return marks_[place] % kQueued; }
   // Whether a queued commit has exactly these marks.
   bool HasQueued(Mark marks) const { return queued_[marks] > 0; }
+  // With kByLevel, the marks of every commit that has been popped are final once this is false.
+  bool HasQueuedOutsideGraph() const {
+    return !queue_.empty() && !commits_.IsInGraph(queue_.top().place);
+  }
+  Places Queued() const {
+    Places places;
+    for (auto rest = queue_; !rest.empty(); rest.pop()) places.push_back(rest.top().place);
+    return places;
+  }
 
  private:
   static constexpr uint8_t kQueued = 8;
@@ -178,7 +187,102 @@ absl::StatusOr<Places> FindBestCommon(CommitTable& commits, uint32_t one, uint32
   return met;
 }
 
+// Finds the commits that only one side reaches, and those that only the other does.
+class SideWalk {
+ public:
+  // It looks for at least `wanted` commits of each side, and so for none if that is zero.
+  SideWalk(CommitTable* commits, const AheadBehind& wanted)
+      : commits_(*commits), wanted_(wanted), spread_(commits, MarkSpread::Order::kByLevel) {}
+
+  absl::Status Run(uint32_t one, absl::Span<const uint32_t> others) {
+    REPOTXN_RETURN_IF_ERROR(spread_.Add(one, kOfOne));
+    for (const uint32_t other : others) REPOTXN_RETURN_IF_ERROR(spread_.Add(other, kOfOther));
+    while (spread_.HasQueuedOutsideGraph() && (Lacks(kOfOne, 0) || Lacks(kOfOther, 0)))
+      REPOTXN_RETURN_IF_ERROR(Step());
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_settled, IsSettled());
+    if (is_settled) return absl::OkStatus();
+    while (spread_.HasQueuedOutsideGraph()) REPOTXN_RETURN_IF_ERROR(Step());
+    DropShared();
+    while (Lacks(kOfOne, std::ssize(of_one_)) || Lacks(kOfOther, std::ssize(of_other_)))
+      REPOTXN_RETURN_IF_ERROR(Step());
+    return absl::OkStatus();
+  }
+
+  Places& of_one() { return of_one_; }
+  Places& of_other() { return of_other_; }
+
+ private:
+  using enum MarkSpread::Mark;
+
+  bool Lacks(MarkSpread::Mark side, int64_t found) const {
+    return spread_.HasQueued(side) && found < (side == kOfOne ? wanted_.ahead : wanted_.behind);
+  }
+
+  [[gnu::flatten]] absl::Status Step() {
+    const uint32_t place = spread_.Pop();
+    const uint8_t marks = spread_.MarksOf(place);
+    if (marks == kOfOne) of_one_.push_back(place);
+    if (marks == kOfOther && wanted_.behind > 0) of_other_.push_back(place);
+    for (const uint32_t parent : commits_.ParentsAt(place))
+      REPOTXN_RETURN_IF_ERROR(spread_.Add(parent, marks));
+    return absl::OkStatus();
+  }
+
+  // Outside the graph, a commit can gain its second mark after its first turn.
+  void DropShared() {
+    for (Places* const side : {&of_one_, &of_other_})
+      std::erase_if(*side, [this](uint32_t place) { return spread_.MarksOf(place) == kOfBoth; });
+  }
+
+  // Whether the walk can end outside the graph. With a wrong clock, a commit in the queue may still
+  // lead to one that was found, and would then lead to one of the lowest of its side too.
+  absl::StatusOr<bool> IsSettled() {
+    // Each proof may walk all that was found, so reading on to the graph is cheaper than many.
+    constexpr int kProofsMax = 16;
+    if (!spread_.HasQueuedOutsideGraph()) return false;
+    DropShared();
+    const Places queued = spread_.Queued();
+    int proofs = 0;
+    for (const Places* const side : {&of_one_, &of_other_}) {
+      for (const uint32_t place : *side) {
+        const auto is_of_side = [&, marks = spread_.MarksOf(place)](uint32_t parent) {
+          return spread_.MarksOf(parent) == marks;
+        };
+        if (std::ranges::any_of(commits_.ParentsAt(place), is_of_side)) continue;
+        if (++proofs > kProofsMax) return false;
+        REPOTXN_ASSIGN_OR_RETURN(const bool is_below, ReachesOutsideGraph(commits_, place, queued));
+        if (is_below) return false;
+      }
+    }
+    return true;
+  }
+
+  CommitTable& commits_;
+  const AheadBehind wanted_;
+  MarkSpread spread_;
+  Places of_one_, of_other_;
+};
+
 }  // namespace
+
+absl::StatusOr<std::vector<uint32_t>> FindRange(CommitTable& commits, uint32_t tip,
+                                                absl::Span<const uint32_t> excluded) {
+  SideWalk walk(&commits, {.ahead = INT64_MAX, .behind = 0});
+  REPOTXN_RETURN_IF_ERROR(walk.Run(tip, excluded));
+  return std::move(walk.of_one());
+}
+
+absl::StatusOr<AheadBehind> Ancestry::CountAheadBehind(ObjectSource& source, const ObjectId& tip,
+                                                       const ObjectId& base, int64_t limit) {
+  if (limit < 0) return absl::InvalidArgumentError("invalid limit: expected zero or more");
+  return commits_.Run(source, [&]() -> absl::StatusOr<AheadBehind> {
+    const uint32_t one = commits_.PlaceOf(tip), other = commits_.PlaceOf(base);
+    SideWalk walk(&commits_, {limit, limit});
+    REPOTXN_RETURN_IF_ERROR(walk.Run(one, {other}));
+    return AheadBehind{std::min<int64_t>(limit, std::ssize(walk.of_one())),
+                       std::min<int64_t>(limit, std::ssize(walk.of_other()))};
+  });
+}
 
 absl::StatusOr<bool> Ancestry::IsAncestor(ObjectSource& source, const ObjectId& ancestor,
                                           const ObjectId& descendant) {

@@ -1,5 +1,5 @@
-// Answers whether one commit descends from another, and where two meet. Commit times only order the
-// work, so a wrong clock cannot change an answer.
+// Answers whether one commit descends from another, where two meet, and what lies between. Commit
+// times only order the work, so a wrong clock cannot change an answer.
 //
 // It reads each commit at most once, however many questions are asked, so the shallow commits must
 // not change during its life. Errors: those of commit_table.h.
@@ -28,10 +28,18 @@ class Ancestry {
   // The common ancestors that no other one descends from, in the order of `git merge-base --all`.
   absl::StatusOr<std::vector<ObjectId>> MergeBases(ObjectSource& source, const ObjectId& one,
                                                    const ObjectId& other);
+  // Each count is at most `limit`.
+  absl::StatusOr<AheadBehind> CountAheadBehind(ObjectSource& source, const ObjectId& tip,
+                                               const ObjectId& base, int64_t limit);
 
  private:
   CommitTable commits_;
 };
+
+// The places of the commits that `tip` reaches and none of `excluded` does, in no particular order.
+// Call it inside Run() of `commits`.
+absl::StatusOr<std::vector<uint32_t>> FindRange(CommitTable& commits, uint32_t tip,
+                                                absl::Span<const uint32_t> excluded);
 
 }  // namespace repotxn::objects
 

@@ -13,7 +13,7 @@
 #include "absl/strings/strip.h"
 #include "objects/format/path_filter.h"
 #include "objects/format/tree_search.h"
-#include "objects/read/commit_table.h"
+#include "objects/read/ancestry.h"
 #include "objects/read/tree_zip.h"
 
 namespace repotxn::objects {
@@ -123,25 +123,88 @@ struct LoggedPath {
   std::vector<uint32_t> hashes = {};
 };
 
-// Returns whether the commit changes the path. As in Git, a commit does not if any parent has the
-// same content there, and only the first such parent is left in `parents`.
-absl::StatusOr<bool> ChangesPath(ObjectSource& source, CommitTable& commits, const LoggedPath& path,
-                                 uint32_t place, CommitTable::Parents* parents) {
-  if (parents->empty()) return path.DiffersBetween(source, {ObjectId(), commits.TreeAt(place)});
-  if (!commits.MayChange(place, path.hashes)) {
-    parents->resize(1);
-    return false;
+// Tells which commits a log leaves out.
+//
+// For a path, Git takes a parent for irrelevant if it knows that to be below an excluded commit. It
+// finds that out as it goes, so what it lists for a path depends on how far it has come. This keeps
+// the same knowledge.
+class Exclusion {
+ public:
+  explicit Exclusion(CommitTable* commits) : commits_(*commits), marks_(0) {}
+
+  // Returns the excluded commits that the walk has to start from too.
+  absl::StatusOr<std::vector<uint32_t>> Begin(uint32_t tip, const LogOptions& options) {
+    std::vector<uint32_t> named;
+    if (options.exclude.empty()) return named;
+    for (const ObjectId& oid : options.exclude) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<uint32_t> place, commits_.PlaceOfTip(oid));
+      if (place) named.push_back(*place);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<uint32_t> range, FindRange(commits_, tip, named));
+    is_used_ = true;
+    marks_ = CommitMarks(commits_.size());
+    for (const uint32_t place : range) marks_[place] = kInRange;
+    is_followed_ = !options.path.empty();
+    if (!is_followed_) named.clear();
+    for (const uint32_t place : named) marks_[place] |= kNamed | kParsed;
+    for (const uint32_t place : named) REPOTXN_RETURN_IF_ERROR(Learn(place));
+    return named;
   }
+
+  bool Excludes(uint32_t place) { return is_used_ && (marks_[place] & kInRange) == 0; }
+  // Whether excluded commits take their turns in the walk.
+  bool is_followed() const { return is_followed_; }
+  bool IsRelevant(uint32_t place) {
+    return !is_followed_ || (marks_[place] & (kKnown | kNamed)) != kKnown;
+  }
+  void NoteParsed(uint32_t place) {
+    if (is_followed_) marks_[place] |= kParsed;
+  }
+
+  // Notes that the commit is excluded, and so are its parents and those of each that is parsed.
+  absl::Status Learn(uint32_t place) {
+    marks_[place] |= kKnown | kParsed;
+    for (CommitTable::Parents open = {place}; !open.empty();) {
+      const uint32_t next = open.back();
+      open.pop_back();
+      REPOTXN_RETURN_IF_ERROR(commits_.Load(next));
+      for (const uint32_t parent : commits_.ParentsAt(next)) {
+        if ((marks_[parent] & (kKnown | kParsed)) == kParsed) open.push_back(parent);
+        marks_[parent] |= kKnown;
+      }
+    }
+    return absl::OkStatus();
+  }
+
+ private:
+  static constexpr uint8_t kInRange = 1, kNamed = 2, kKnown = 4, kParsed = 8;
+
+  CommitTable& commits_;
+  CommitMarks marks_;
+  bool is_used_ = false, is_followed_ = false;
+};
+
+// Returns whether the commit changes the path. As in Git, a commit does not if a relevant parent
+// has the same content there, and only the first such parent is left in `parents`.
+absl::StatusOr<bool> ChangesPath(ObjectSource& source, CommitTable& commits, const LoggedPath& path,
+                                 Exclusion& exclusion, uint32_t place,
+                                 CommitTable::Parents* parents) {
+  if (parents->empty()) return path.DiffersBetween(source, {ObjectId(), commits.TreeAt(place)});
+  bool changes = false;
   for (const uint32_t parent : *parents) {
-    REPOTXN_RETURN_IF_ERROR(commits.Load(parent));
-    REPOTXN_ASSIGN_OR_RETURN(
-        const bool differs,
-        path.DiffersBetween(source, {commits.TreeAt(parent), commits.TreeAt(place)}));
-    if (differs) continue;
+    exclusion.NoteParsed(parent);
+    bool differs = false;
+    if (parent != parents->front() || commits.MayChange(place, path.hashes)) {
+      REPOTXN_RETURN_IF_ERROR(commits.Load(parent));
+      REPOTXN_ASSIGN_OR_RETURN(
+          differs, path.DiffersBetween(source, {commits.TreeAt(parent), commits.TreeAt(place)}));
+    }
+    changes |= differs;
+    if (differs || !exclusion.IsRelevant(parent)) continue;
     *parents = {parent};
     return false;
   }
-  return true;
+  return changes;
 }
 
 // Walking further ahead could use up the time that the caller needs for its page.
@@ -158,34 +221,54 @@ absl::Status WalkByTime(ObjectSource& source, CommitTable& commits, const Object
                         const LoggedPath& path, const LogOptions& options, int64_t needed,
                         WalkedHistory* walked) {
   *walked = {};
+  const uint32_t start = commits.PlaceOf(tip);
+  Exclusion exclusion(&commits);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<uint32_t> named, exclusion.Begin(start, options));
   CommitMarks is_seen(commits.size());
   std::priority_queue<QueuedCommit> queue;
   uint32_t arrivals = 0;
+  int64_t queued_in_range = 0;
   std::vector<ObjectId>& listed = walked->listed;
-  CommitTable::Parents parents = {commits.PlaceOf(tip)};
+  CommitTable::Parents parents(named.begin(), named.end());
+  parents.push_back(start);
   for (int64_t visits = 0, skipped = 0, visits_max = options.visits_max;
-       std::ssize(listed) < options.limit && visits < visits_max; ++visits) {
+       std::ssize(listed) < options.limit && visits < visits_max;) {
     for (const uint32_t parent : parents) {
-      if (std::exchange(is_seen[parent], 1) != 0) continue;
+      const bool is_excluded = exclusion.Excludes(parent);
+      if ((is_excluded && !exclusion.is_followed()) || std::exchange(is_seen[parent], 1) != 0)
+        continue;
       REPOTXN_RETURN_IF_ERROR(commits.Load(parent));
       REPOTXN_ASSIGN_OR_RETURN(const uint64_t time, commits.TimeAt(parent));
       queue.push({time, ++arrivals, parent});
+      queued_in_range += is_excluded ? 0 : 1;
     }
-    walked->has_ended = queue.empty();
+    walked->has_ended = queued_in_range == 0;
     if (walked->has_ended) break;
     const uint32_t place = queue.top().place;
     queue.pop();
     parents = commits.ParentsAt(place);
-    if (options.follows_first_parent && parents.size() > 1) parents.resize(1);
+    if (exclusion.Excludes(place)) {
+      for (const uint32_t parent : parents) REPOTXN_RETURN_IF_ERROR(exclusion.Learn(parent));
+      continue;
+    }
+    --queued_in_range;
+    ++visits;
+    if (options.follows_first_parent && parents.size() > 1) {
+      // Git ignores a change from an irrelevant parent beside a relevant one, even in this mode.
+      const bool is_left_out =
+          !exclusion.IsRelevant(parents[0]) && exclusion.IsRelevant(parents[1]);
+      parents.resize(1);
+      if (is_left_out) continue;
+    }
     if (!path.text.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const bool changes,
-                               ChangesPath(source, commits, path, place, &parents));
+                               ChangesPath(source, commits, path, exclusion, place, &parents));
       if (!changes) continue;
     }
     if (skipped++ < options.skip) continue;
     listed.push_back(commits.IdAt(place));
     if (std::ssize(listed) == needed)
-      visits_max = std::min(visits_max, visits + 1 + std::min(visits + 1, kVisitsAheadMax));
+      visits_max = std::min(visits_max, visits + std::min(visits, kVisitsAheadMax));
   }
   return absl::OkStatus();
 }
@@ -220,9 +303,10 @@ absl::StatusOr<std::vector<ObjectId>> ListHistoryPage(ObjectSource& source, cons
   stretch.limit = kStretchCommits + kPageCommitsMax;
   // An entry has the question, the ids, and an extra byte if the history ends there. No question
   // begins with another, so comparing them makes a collision of the keys harmless.
-  const std::string question =
-      absl::StrCat(scope.size(), " ", scope, tip.ToHex(), " ", stretch.skip, " ",
-                   options.follows_first_parent, " ", options.path.size(), " ", options.path);
+  std::string question = absl::StrCat(scope.size(), " ", scope, tip.ToHex());
+  for (const ObjectId& oid : options.exclude) question += oid.ToHex();
+  absl::StrAppend(&question, " ", stretch.skip, " ", options.follows_first_parent, " ",
+                  options.path.size(), " ", options.path);
   const size_t id_bytes = tip.bytes().size();
   if (options.skip <= 0 || options.limit <= 0 || options.limit > kPageCommitsMax ||
       options.visits_max != INT64_MAX ||

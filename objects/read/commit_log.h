@@ -8,7 +8,7 @@
 
 namespace repotxn::objects {
 
-// `tip` is a commit that the caller has found in the repository.
+// The caller has found the commit `tip` and all excluded objects in the repository.
 // Errors: those of commit_table.h; kInvalidArgument for a malformed path or a negative number;
 // kFailedPrecondition if a directory on the path gives way to a name with a slash, or the reverse.
 absl::StatusOr<std::vector<ObjectId>> ListHistory(ObjectSource& source, const ObjectId& tip,

@@ -117,7 +117,7 @@ class CommitMarks {
  private:
   uint8_t& Add(uint32_t place);
 
-  const size_t size_;
+  size_t size_;
   absl::flat_hash_map<uint32_t, uint8_t> sparse_;  // Used while the other is empty.
   std::vector<uint8_t> dense_;
 };

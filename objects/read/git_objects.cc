@@ -126,6 +126,14 @@ TreeEdit TreeEdit::Remove(std::string path) {
   return {.kind = Kind::kRemove, .path = std::move(path)};
 }
 
+TreeEdit TreeEdit::Move(std::string from, std::string path) {
+  return {.kind = Kind::kMove, .path = std::move(path), .from = std::move(from)};
+}
+
+TreeEdit TreeEdit::SetMode(std::string path, EntryMode mode) {
+  return {.kind = Kind::kSetMode, .path = std::move(path), .mode = mode};
+}
+
 absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat format) {
   std::vector<ObjectId> parents;
   std::vector<ExtraHeader> headers;

@@ -23,6 +23,7 @@ class PendingObjects {
 
   // Null if absent. Later additions leave the pointer valid.
   const ObjectContent* Find(const ObjectId& oid) const;
+  const std::map<ObjectId, ObjectContent>& all() const { return objects_; }
   bool empty() const { return objects_.empty(); }
   int64_t memory_bytes() const { return memory_bytes_; }
 

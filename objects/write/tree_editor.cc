@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "objects/format/input_errors.h"
 #include "objects/write/checkout_rules.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -55,7 +56,22 @@ absl::StatusOr<EditedEntry> EntryAfter(const TreeEdit& edit, const EditedEntry* 
                                                       old->mode == kDirectory ? " is" : " is not",
                                                       " a directory: remove it first"));
   }
-  if (edit.kind == TreeEdit::Kind::kSet) {
+  if (old != nullptr && edit.keeps_kind && !edit.mode &&
+      (old->mode == kSymlink || old->mode == kSubmodule)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        QuoteInput(edit.path), " is a ", old->mode == kSymlink ? "symbolic link" : "submodule",
+        ": expected a `mode` to replace it"));
+  }
+  if (edit.kind == TreeEdit::Kind::kSetMode) {
+    REPOTXN_DCHECK(old != nullptr);
+    const auto is_blob = [](EntryMode mode) { return mode != kDirectory && mode != kSubmodule; };
+    if (!edit.mode || !is_blob(entry.mode))
+      return InvalidInput("mode of", edit.path, "a file, an executable or a symlink");
+    if (!is_blob(old->mode))
+      return absl::FailedPreconditionError(
+          absl::StrCat("path ", QuoteInput(edit.path), " is a submodule"));
+    entry.oid = old->oid;
+  } else if (edit.kind != TreeEdit::Kind::kPut) {
     REPOTXN_RETURN_IF_ERROR(CheckEntryId(edit.path, entry.oid, batch->format()));
     // A later edit may enter it.
     if (entry.mode == kDirectory)
@@ -73,14 +89,16 @@ absl::StatusOr<EditedEntry> EntryAfter(const TreeEdit& edit, const EditedEntry* 
   return entry;
 }
 
-// `names` is the rest of the edit's path below `directory`.
+// `names` is the rest of the edit's path below `directory`. What it removes goes to `*removed`.
 absl::Status ApplyBelow(const TreeEdit& edit, absl::Span<const absl::string_view> names,
-                        EditedEntry* directory, ObjectBatch* batch) {
+                        EditedEntry* directory, EditedEntry* removed, ObjectBatch* batch) {
   REPOTXN_RETURN_IF_ERROR(OpenForEdit(*batch, directory));
   const auto [at, is_new] = directory->children->try_emplace(std::string(names.front()));
   EditedEntry& child = at->second;
   const bool is_blocked = names.size() > 1 && child.mode != EntryMode::kDirectory;
-  if (edit.kind == TreeEdit::Kind::kRemove && (is_new || is_blocked))
+  const bool needs_entry =
+      edit.kind == TreeEdit::Kind::kRemove || edit.kind == TreeEdit::Kind::kSetMode;
+  if (needs_entry && (is_new || is_blocked))
     return absl::NotFoundError(absl::StrCat("path ", QuoteInput(edit.path), " does not exist"));
   if (is_blocked) {
     return absl::FailedPreconditionError(absl::StrCat("cannot write ", QuoteInput(edit.path), ": ",
@@ -89,10 +107,14 @@ absl::Status ApplyBelow(const TreeEdit& edit, absl::Span<const absl::string_view
   }
   if (is_new) REPOTXN_RETURN_IF_ERROR(CheckNewName(names.front(), edit.path));
   if (names.size() > 1) {
-    REPOTXN_RETURN_IF_ERROR(ApplyBelow(edit, names.subspan(1), &child, batch));
+    REPOTXN_RETURN_IF_ERROR(ApplyBelow(edit, names.subspan(1), &child, removed, batch));
     if (child.children->empty()) directory->children->erase(at);
   } else if (edit.kind == TreeEdit::Kind::kRemove) {
+    *removed = std::move(child);
     directory->children->erase(at);
+  } else if (edit.kind == TreeEdit::Kind::kMove && !is_new) {
+    return absl::AlreadyExistsError(absl::StrCat("cannot move ", QuoteInput(edit.from), ": ",
+                                                 QuoteInput(edit.path), " exists"));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(child, EntryAfter(edit, is_new ? nullptr : &child, batch));
   }
@@ -109,6 +131,25 @@ absl::StatusOr<ObjectId> WriteEdited(const EditedEntry& entry, ObjectBatch* batc
     if (child.is_changed) changed.push_back(entries.back());
   }
   return batch->AddEditedTree(std::move(entries), changed);
+}
+
+absl::Status ApplyEdit(const TreeEdit& edit, EditedEntry* root, EditedEntry* removed,
+                       ObjectBatch* batch) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, SplitTreePath(edit.path));
+  if (names.size() > kEditDepthMax)
+    return InvalidInput("path", edit.path, absl::StrCat("at most ", kEditDepthMax, " components"));
+  return ApplyBelow(edit, names, root, removed, batch);
+}
+
+absl::Status ApplyMove(TreeEdit edit, EditedEntry* root, ObjectBatch* batch) {
+  if (edit.path.starts_with(edit.from + "/"))
+    return InvalidInput("target of a move", edit.path, "a path outside of what is moved");
+  EditedEntry moved;
+  REPOTXN_RETURN_IF_ERROR(ApplyEdit(TreeEdit::Remove(edit.from), root, &moved, batch));
+  // An edited directory is written first, because moves could otherwise nest edits without end.
+  REPOTXN_ASSIGN_OR_RETURN(edit.oid, WriteEdited(moved, batch));
+  edit.mode = moved.mode;
+  return ApplyEdit(edit, root, &moved, batch);
 }
 
 // The batch would refuse too, but only after it has copied up to its limit.
@@ -132,7 +173,10 @@ absl::Status CheckContentFits(absl::Span<const TreeEdit> edits) {
 int64_t CountEditedDirectories(absl::Span<const TreeEdit> edits) {
   std::vector<absl::string_view> paths;
   paths.reserve(edits.size());
-  for (const TreeEdit& edit : edits) paths.emplace_back(edit.path);
+  for (const TreeEdit& edit : edits) {
+    paths.emplace_back(edit.path);
+    if (!edit.from.empty()) paths.emplace_back(edit.from);
+  }
   std::ranges::sort(paths);
   // The paths below one directory are now neighbors, so only the first of them counts it.
   int64_t directories = 0;
@@ -155,11 +199,10 @@ absl::StatusOr<ObjectId> ApplyTreeEdits(const ObjectId& base, absl::Span<const T
   EditedEntry root{.oid = base};
   REPOTXN_RETURN_IF_ERROR(OpenForEdit(*batch, &root));
   for (const TreeEdit& edit : edits) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto names, SplitTreePath(edit.path));
-    if (names.size() > kEditDepthMax)
-      return InvalidInput("path", edit.path,
-                          absl::StrCat("at most ", kEditDepthMax, " components"));
-    REPOTXN_RETURN_IF_ERROR(ApplyBelow(edit, names, &root, batch));
+    EditedEntry removed;
+    REPOTXN_RETURN_IF_ERROR(edit.kind == TreeEdit::Kind::kMove
+                                ? ApplyMove(edit, &root, batch)
+                                : ApplyEdit(edit, &root, &removed, batch));
   }
   return WriteEdited(root, batch);
 }

@@ -38,6 +38,26 @@ absl::StatusOr<PackBytes> NewPacksOf(const StagedRepository& repository) {
 
 }  // namespace
 
+absl::StatusOr<RepositorySize> ReadSize(Transaction& transaction, const RepositoryId& id) {
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  const auto sum = [&](StagedRepository* repository) -> absl::StatusOr<RepositorySize> {
+    if (repository->live == nullptr)
+      return absl::FailedPreconditionError("the repository has no size before it is committed");
+    RepositorySize size;
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
+    for (const RepositoryId& each : chain) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto state, txn.committed().StateOf(each, txn.snapshot_lsn()));
+      REPOTXN_ASSIGN_OR_RETURN(const auto summary, state->SummaryOfInventory());
+      if (!summary)
+        return absl::FailedPreconditionError("the repository or its pool has no inventory yet");
+      if (each == id) size.own_bytes = summary->pack_bytes + summary->file_bytes;
+      if (each != id) size.borrowed_bytes += summary->pack_bytes;
+    }
+    return size;
+  };
+  return txn.ReadRepository(id, sum);
+}
+
 absl::StatusOr<std::optional<int64_t>> ReadQuota(Transaction& transaction, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> text,
                            transaction.GetKey(KeySpace::OfRepository(id), kQuotaKey));

@@ -1,13 +1,18 @@
-// Merge(), Rebase() and MergeBase(). A TreeMerger merges the trees. The commits are written here,
-// into a batch that is staged only if the whole call succeeds.
+// Merge(), Rebase(), CherryPick() and MergeBase(). A TreeMerger merges the trees. The commits are
+// written here, into a batch that is staged only if the whole call succeeds.
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "objects/format/commit_encoding.h"
 #include "objects/read/ancestry.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
@@ -21,7 +26,45 @@
 namespace repotxn::txn {
 namespace {
 
-// The state of one call of Merge() or Rebase().
+// No longer commit can be written, so a text that is cut off behind this is refused.
+constexpr size_t kPickedTextBytesMax = 1 << 20;
+
+// The parent that a change is measured from. It is empty for a root.
+absl::StatusOr<ObjectId> ChooseParent(const ObjectId& oid, const objects::Commit& commit,
+                                      int number) {
+  const auto count = std::ssize(commit.parents);
+  if (number == 0 && count <= 1) return count == 0 ? ObjectId() : commit.parents.front();
+  if (number >= 1 && number <= count) return commit.parents[static_cast<size_t>(number - 1)];
+  if (number == 1) return ObjectId();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "commit ", oid.ToHex(), " has ", count, count == 1 ? " parent" : " parents",
+      ": expected the number of one in `parent`, such as 1 for the branch that it is on"));
+}
+
+// In the words of the current Git.
+std::string MessageOfRevert(const ObjectId& oid, const objects::Commit& commit,
+                            const ObjectId& parent) {
+  absl::string_view subject = commit.message;
+  while (!subject.empty() &&
+         absl::StripAsciiWhitespace(subject.substr(0, subject.find('\n'))).empty())
+    subject = absl::ClippedSubstr(subject, std::min(subject.find('\n'), subject.size()) + 1);
+  subject = subject.substr(0, subject.find('\n'));
+  absl::string_view reverted = subject;
+  const bool reapplies =
+      absl::ConsumePrefix(&reverted, "Revert \"") && !absl::StartsWith(reverted, "Revert \"");
+  return absl::StrCat(
+      reapplies ? absl::StrCat("Reapply \"", reverted) : absl::StrCat("Revert \"", subject, "\""),
+      "\n\nThis reverts commit ", oid.ToHex(),
+      commit.parents.size() > 1 ? ", reversing\nchanges made to " + parent.ToHex() : "", ".\n");
+}
+
+// A signature would no longer match. The encoding stays because it describes the message.
+void DropHeadersButEncoding(objects::Commit* commit) {
+  std::erase_if(commit->extra_headers,
+                [](const objects::ExtraHeader& header) { return header.name != "encoding"; });
+}
+
+// The state of one call of Merge(), Rebase() or CherryPick().
 class MergeCall {
  public:
   MergeCall(ActiveTransaction& txn, const RepositoryId& id, ObjectView* view)
@@ -91,6 +134,46 @@ class MergeCall {
                        tip.commit};
   }
 
+  absl::StatusOr<MergeResult> CherryPick(ObjectId onto, ObjectId pick,
+                                         const CherryPickOptions& options) {
+    REPOTXN_ASSIGN_OR_RETURN(onto, CommitOf(onto));
+    REPOTXN_ASSIGN_OR_RETURN(pick, CommitOf(pick));
+    REPOTXN_ASSIGN_OR_RETURN(objects::Commit commit,
+                             objects::MustExist(objects::LoadCommitInHistory(batch_, pick)));
+    // Git would take it for a root, whose revert deletes every file.
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, batch_.IsShallow(pick));
+    REPOTXN_ASSIGN_OR_RETURN(const objects::CommitHeader stored, batch_.ReadHeader(pick));
+    if (is_shallow && !stored.parents.empty()) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "cannot tell what commit ", pick.ToHex(), " changed: the shallow history ends there"));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId parent, ChooseParent(pick, commit, options.parent));
+    const ObjectId before = options.reverts ? pick : parent,
+                   after = options.reverts ? parent : pick;
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId our_tree, TreeOf(onto));
+    REPOTXN_ASSIGN_OR_RETURN(objects::MergedTree merged, trees_.Apply(our_tree, before, after));
+    if (merged.tree.empty())
+      return MergeResult{MergeOutcome::kConflict, {}, std::move(merged.conflicts), pick};
+    if (merged.tree == our_tree) return MergeResult{MergeOutcome::kUpToDate, onto};
+    if (options.only_checks) return MergeResult{MergeOutcome::kMerged};
+
+    commit = objects::InUtf8(std::move(commit), kPickedTextBytesMax);
+    DropHeadersButEncoding(&commit);
+    if (options.reverts) {
+      commit.message = MessageOfRevert(pick, commit, parent);
+      commit.author = options.committer;
+    }
+    if (!options.message.empty()) {
+      commit.message = options.message;
+      commit.extra_headers.clear();
+    }
+    commit.tree = merged.tree;
+    commit.parents = {onto};
+    commit.committer = options.committer;
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId written, Write(commit, options.edit_commit));
+    return MergeResult{MergeOutcome::kMerged, written};
+  }
+
   objects::ObjectBatch& batch() { return batch_; }
 
  private:
@@ -126,8 +209,7 @@ class MergeCall {
     if (was_empty) {
       commit.tree = tip->tree;
     } else if (base != tip->tree) {
-      REPOTXN_ASSIGN_OR_RETURN(objects::MergedTree merged,
-                               trees_.Merge(/*ours=*/{}, tip->tree, pick, commit.parents));
+      REPOTXN_ASSIGN_OR_RETURN(objects::MergedTree merged, trees_.Apply(tip->tree, parent, pick));
       *conflicts = std::move(merged.conflicts);
       if (merged.tree.empty()) return false;
       if (merged.tree == tip->tree) return true;
@@ -137,9 +219,7 @@ class MergeCall {
     *tip = {ObjectId(), commit.tree};
     if (options.only_checks) return true;
     commit.committer = options.committer;
-    // A signature would no longer match. The encoding stays because the message is not converted.
-    std::erase_if(commit.extra_headers,
-                  [](const objects::ExtraHeader& header) { return header.name != "encoding"; });
+    DropHeadersButEncoding(&commit);
     const absl::StatusOr<ObjectId> written = Write(commit, options.edit_commit);
     // The fault may lie in the original, such as an author without a name.
     if (absl::IsInvalidArgument(written.status())) {
@@ -197,6 +277,13 @@ absl::StatusOr<MergeResult> Rebase(Transaction& transaction, const RepositoryId&
                                    const RebaseOptions& options) {
   return RunMergeCall(transaction, id, options.only_checks,
                       [&](MergeCall& call) { return call.Rebase(onto, head, options); });
+}
+
+absl::StatusOr<MergeResult> CherryPick(Transaction& transaction, const RepositoryId& id,
+                                       const ObjectId& onto, const ObjectId& commit,
+                                       const CherryPickOptions& options) {
+  return RunMergeCall(transaction, id, options.only_checks,
+                      [&](MergeCall& call) { return call.CherryPick(onto, commit, options); });
 }
 
 absl::StatusOr<std::vector<ObjectId>> MergeBase(Transaction& transaction, const RepositoryId& id,

@@ -155,9 +155,13 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::vector<ObjectId>> Log(const ObjectId& tip,
-                                            const objects::LogOptions& options) override {
+                                            const objects::LogOptions& given) override {
+    objects::LogOptions options = given;
+    std::erase_if(options.exclude, [](const ObjectId& oid) { return oid.empty() || oid.IsZero(); });
     return WithView([&](ObjectView& view) -> absl::StatusOr<std::vector<ObjectId>> {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, view.RequirePeeled(tip, ObjectType::kCommit));
+      for (const ObjectId& oid : options.exclude)
+        REPOTXN_RETURN_IF_ERROR(view.Require(oid).status());
       if (options.skip == 0) return objects::ListHistory(view, commit, options);
       REPOTXN_ASSIGN_OR_RETURN(const std::string shallow, ReadContentOrEmpty(txn_, id_, "shallow"));
       return objects::ListHistoryPage(view, commit, options,
@@ -165,6 +169,25 @@ class TransactionObjects final : public StoredObjects {
                                       absl::StrCat(id_.bytes(), shallow));
     });
   }
+
+  absl::StatusOr<objects::AheadBehind> CountAheadBehind(const ObjectId& tip, const ObjectId& base,
+                                                        int64_t limit) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<objects::AheadBehind> {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId one, view.RequirePeeled(tip, ObjectType::kCommit));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId other, view.RequirePeeled(base, ObjectType::kCommit));
+      return objects::Ancestry().CountAheadBehind(view, one, other, limit);
+    });
+  }
+
+  absl::Status ReadWith(absl::FunctionRef<absl::Status(objects::ObjectSource&)> read) override {
+    const auto body = [&](ObjectView& view) -> absl::StatusOr<bool> {
+      REPOTXN_RETURN_IF_ERROR(read(view));
+      return true;
+    };
+    return WithView(body).status();
+  }
+
+  void ForgetPools() override { kept_ = {}; }
 
   absl::StatusOr<bool> IsReached(const ObjectId& commit, absl::Span<const ObjectId> tips) override {
     return WithView([&](ObjectView& view) -> absl::StatusOr<bool> {
@@ -210,7 +233,7 @@ class TransactionObjects final : public StoredObjects {
   absl::StatusOr<ObjectId> EditTree(const ObjectId& base,
                                     absl::Span<const objects::TreeEdit> edits) override {
     for (const objects::TreeEdit& edit : edits)
-      has_whole_trees_ |= edit.mode == objects::EntryMode::kDirectory;
+      has_whole_trees_ |= edit.mode == objects::EntryMode::kDirectory || !edit.from.empty();
     return WithBatch([&](objects::ObjectBatch& batch) -> absl::StatusOr<ObjectId> {
       const ObjectId start = base.empty() ? objects::EmptyTree(format_) : base;
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,

@@ -112,6 +112,13 @@ absl::StatusOr<objects::MergedTree> TreeMerger::Merge(const ObjectId& ours,
   return *std::move(merged);
 }
 
+absl::StatusOr<objects::MergedTree> TreeMerger::Apply(const ObjectId& our_tree,
+                                                      const ObjectId& before,
+                                                      const ObjectId& after) {
+  return Merge(/*ours=*/{}, our_tree, after.empty() ? objects::EmptyTree(our_tree.format()) : after,
+               before.empty() ? std::vector<ObjectId>() : std::vector{before});
+}
+
 absl::StatusOr<const ObjectScratch*> TreeMerger::Scratch() {
   if (!scratch_) {
     REPOTXN_ASSIGN_OR_RETURN(scratch_, ObjectScratch::Make(txn_, id_, /*reads_history=*/true));
@@ -121,12 +128,13 @@ absl::StatusOr<const ObjectScratch*> TreeMerger::Scratch() {
 
 absl::StatusOr<objects::MergedTree> TreeMerger::MergeWithGit(ObjectId ours,
                                                              const ObjectId& our_tree,
-                                                             const ObjectId& theirs,
+                                                             ObjectId theirs,
                                                              const ObjectId& their_tree,
                                                              const std::vector<ObjectId>& bases) {
   REPOTXN_RETURN_IF_ERROR(Scratch().status());
   if (ours.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(ours, MakeUpCommit(our_tree, bases));
+    REPOTXN_ASSIGN_OR_RETURN(theirs, MakeUpCommit(their_tree, bases));
   }
   REPOTXN_RETURN_IF_ERROR(
       CheckOutAttributes(scratch_->directory() / kAttributesTree, our_tree, their_tree));
@@ -158,8 +166,8 @@ absl::StatusOr<objects::MergedTree> TreeMerger::MergeWithGit(ObjectId ours,
   return objects::MergedTree{output.tree};
 }
 
-// Git 2.39 cannot be told the base of a merge. It chooses the parent of their side by itself if our
-// side is another child of it, so such a commit is made up. It is never staged.
+// Git 2.39 cannot be told the base of a merge. It chooses the right one by itself if both sides are
+// its children, so such commits are made up. They are never staged.
 absl::StatusOr<ObjectId> TreeMerger::MakeUpCommit(const ObjectId& tree,
                                                   const std::vector<ObjectId>& parents) {
   REPOTXN_RETURN_IF_ERROR(ShowNewObjects(tree));

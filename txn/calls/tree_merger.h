@@ -21,19 +21,21 @@ class TreeMerger {
 
   // Merges the stored commit `theirs` into `our_tree`, which is stored or comes from this merger.
   // `ours` is the stored commit of that tree, and `bases` are the merge bases of the two. Without
-  // any, the base is the empty tree. To apply only the change that `theirs` made, leave `ours`
-  // empty and give the parent of `theirs`, if it has one.
+  // any, the base is the empty tree.
   absl::StatusOr<objects::MergedTree> Merge(const ObjectId& ours, const ObjectId& our_tree,
                                             const ObjectId& theirs,
                                             const std::vector<ObjectId>& bases);
+  // Makes in `our_tree` the change from the stored commit `before` to `after`. They need not be
+  // related, and an empty id stands for the empty tree.
+  absl::StatusOr<objects::MergedTree> Apply(const ObjectId& our_tree, const ObjectId& before,
+                                            const ObjectId& after);
 
   // Where Git runs. It is made at the first use, and lasts as long as the merger.
   absl::StatusOr<const ObjectScratch*> Scratch();
 
  private:
   absl::StatusOr<objects::MergedTree> MergeWithGit(ObjectId ours, const ObjectId& our_tree,
-                                                   const ObjectId& theirs,
-                                                   const ObjectId& their_tree,
+                                                   ObjectId theirs, const ObjectId& their_tree,
                                                    const std::vector<ObjectId>& bases);
   absl::StatusOr<ObjectId> MakeUpCommit(const ObjectId& tree, const std::vector<ObjectId>& parents);
   absl::Status ShowNewObjects(const ObjectId& tree);

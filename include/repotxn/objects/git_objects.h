@@ -82,11 +82,40 @@ struct LogOptions {
   int64_t skip = 0;  // Leaves out so many before it lists the first.
   // Looks at no more commits, listed or not. It bounds the search for a path that seldom changes.
   int64_t visits_max = INT64_MAX;
+  // Leaves out these commits and all that they reach, like ^ID. Those do not count as visits. Ids
+  // that are empty or zero, as the old value of a new ref is, and trees and blobs exclude nothing.
+  std::vector<ObjectId> exclude = {};
+};
+
+// How far a commit has moved away from another.
+struct AheadBehind {
+  int64_t ahead = 0;   // The commits that only it reaches.
+  int64_t behind = 0;  // Those that only the other reaches.
+
+  bool operator==(const AheadBehind&) const = default;
+};
+
+// A file, symbolic link or submodule that differs between two trees.
+struct ChangedFile {
+  // A change of the mode is kModified, even from a file to a link or a submodule.
+  enum class Kind : uint8_t { kAdded, kDeleted, kModified, kRenamed };
+
+  Kind kind = Kind::kModified;
+  std::string path = {};
+  std::string old_path = {};  // Only for kRenamed.
+  // On the side that lacks the file, the id is empty and the mode is zero.
+  ObjectId old_oid = {}, oid = {};
+  EntryMode old_mode = {}, mode = {};
+  // These are set only if lines were counted. A binary file has no lines.
+  int64_t additions = 0, deletions = 0;
+  bool is_binary = false;
+
+  bool operator==(const ChangedFile&) const = default;
 };
 
 // A change to one path of a tree, such as "src/main.cc".
 struct TreeEdit {
-  enum class Kind : uint8_t { kPut, kSet, kRemove };
+  enum class Kind : uint8_t { kPut, kSet, kRemove, kMove, kSetMode };
 
   // Writes `content` as a blob. Without `mode` it is a regular file, and executable if it replaces
   // an executable one.
@@ -95,12 +124,19 @@ struct TreeEdit {
   static TreeEdit Set(std::string path, const ObjectId& oid, EntryMode mode);
   // Removes a file, or a directory with everything in it.
   static TreeEdit Remove(std::string path);
+  // Moves a file or a directory to `path`, which must be free.
+  static TreeEdit Move(std::string from, std::string path);
+  // Makes an existing file or symlink a regular file, an executable or a symlink.
+  static TreeEdit SetMode(std::string path, EntryMode mode);
 
   Kind kind = Kind::kPut;
   std::string path = {};
   std::string content = {};
   ObjectId oid = {};
   std::optional<EntryMode> mode = {};
+  std::string from = {};
+  // Without a `mode`, the content then does not replace a symlink or a submodule.
+  bool keeps_kind = false;
 };
 
 // The parsers accept the irregular objects of old histories. Unreadable parts of an identity keep

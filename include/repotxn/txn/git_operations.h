@@ -1,4 +1,4 @@
-// Git operations inside a transaction: any Git command, merges, rebases, copies between
+// Git operations inside a transaction: any Git command, diffs, merges, rebases, copies between
 // repositories, and blobs of any size. See docs/library/objects.md.
 //
 //   REPOTXN_ASSIGN_OR_RETURN(const MergeResult merge,
@@ -101,6 +101,34 @@ struct GitRun {
 absl::StatusOr<GitRun> RunGit(Transaction& transaction, const RepositoryId& id,
                               std::vector<std::string> arguments, const GitOptions& options = {});
 
+struct DiffOptions {
+  // Compares only this file or directory. It is no pattern.
+  std::string path = {};
+  // Starts Git if one file was added and another deleted. Otherwise a rename is those two.
+  bool finds_renames = true;
+  // Each of these starts Git, unless nothing differs. A patch implies the counts.
+  bool counts_lines = false;
+  bool makes_patch = false;
+  // The most files and directories that may differ, and the longest patch.
+  int64_t entries_max = 1'000'000;
+  int64_t patch_bytes_max = 16 << 20;
+};
+
+struct DiffResult {
+  std::vector<objects::ChangedFile> files = {};  // Sorted by path.
+  std::string patch = {};
+};
+
+// Compares two trees, or those of commits or tags, as `git diff-tree -r --find-renames` does. An
+// empty `from` is the empty tree. For a pull request, `from` is the MergeBase(). It ignores replace
+// refs and .gitattributes files, runs no diff driver, and takes a file above 8 MiB for binary.
+//
+// Errors: kOutOfRange beyond a limit of `options`, or if the trees that differ, together with the
+// files if Git has to run, exceed 1 GiB; those of RunGit().
+absl::StatusOr<DiffResult> Diff(Transaction& transaction, const RepositoryId& id,
+                                const ObjectId& from, const ObjectId& to,
+                                const DiffOptions& options = {});
+
 enum class MergeMethod : uint8_t {
   kMergeCommit,      // git merge --no-ff
   kSquash,           // git merge --squash, then git commit
@@ -121,7 +149,7 @@ struct MergeResult {
   ObjectId commit = {};
   // The paths with conflicts, sorted.
   std::vector<std::string> conflicts = {};
-  // After a conflict in Rebase(): the commit that did not apply.
+  // After a conflict in Rebase() or CherryPick(): the commit that did not apply.
   ObjectId stopped_at = {};
 
   bool succeeded() const {
@@ -154,10 +182,25 @@ struct RebaseOptions {
   bool only_checks = false;
 };
 
-// Merge() and Rebase() use `git merge-tree`, with Git's default settings and the .gitattributes
-// files of the side that is merged into. They stage objects only if they succeed, and move no ref:
-// pass the result to UpdateRef(). They and MergeBase() peel tags and ignore replace refs. A file
-// that both sides have changed is a conflict if a version of it exceeds objects::kObjectBytesMax.
+struct CherryPickOptions {
+  // Undoes the commit, as `git revert` does. The committer is then the author too.
+  bool reverts = false;
+  // The parent that the change is measured from, counted from 1. A merge needs it: 1 is the branch
+  // that was merged into.
+  int parent = 0;
+  objects::Identity committer = {};
+  // Empty: that of the commit, or for a revert the one that Git proposes.
+  std::string message = {};
+  CommitEditor edit_commit = nullptr;
+  // As in MergeOptions.
+  bool only_checks = false;
+};
+
+// Merge(), Rebase() and CherryPick() use `git merge-tree`, with Git's default settings and the
+// .gitattributes files of the side that is merged into. They stage objects only if they succeed,
+// and move no ref: pass the result to UpdateRef(). They and MergeBase() peel tags and ignore
+// replace refs. A file that both sides have changed is a conflict if a version of it exceeds
+// objects::kObjectBytesMax.
 //
 // Errors: kOutOfRange if a merged file exceeds objects::kObjectBytesMax, or all new objects 512
 // MiB; kInvalidArgument if a new commit lacks an identity or is otherwise malformed; kInternal if
@@ -174,6 +217,15 @@ absl::StatusOr<MergeResult> Merge(Transaction& transaction, const RepositoryId& 
 absl::StatusOr<MergeResult> Rebase(Transaction& transaction, const RepositoryId& id,
                                    const ObjectId& onto, const ObjectId& head,
                                    const RebaseOptions& options);
+
+// Makes a commit on top of `onto` with the change of `commit`, or with its reverse. The author and
+// the message are converted to UTF-8. kUpToDate means that no file would change.
+//
+// Errors: kInvalidArgument if `commit` has no such parent, or is a merge and none is chosen;
+// kFailedPrecondition if the repository is shallow and lacks the parent.
+absl::StatusOr<MergeResult> CherryPick(Transaction& transaction, const RepositoryId& id,
+                                       const ObjectId& onto, const ObjectId& commit,
+                                       const CherryPickOptions& options);
 
 // The best common ancestors, as from `git merge-base --all`. None for unrelated histories, and
 // several only after criss-cross merges.

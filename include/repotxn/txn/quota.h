@@ -1,4 +1,4 @@
-// A repository's quota: the most bytes that its own pack files may take.
+// A repository's size, and its quota: the most bytes that its own pack files may take.
 //
 // What counts are the repository's `.pack` files, and the shares that writers have reserved for
 // packs that are not committed yet. Borrowed objects, loose objects, indexes and other files do
@@ -30,6 +30,18 @@ namespace repotxn::txn {
 class QuotaAccount;
 class Store;
 class Transaction;
+
+// The bytes of packs with their indexes, and of ordinary files, whether or not they are evicted.
+struct RepositorySize {
+  int64_t own_bytes = 0;
+  // The packs of all its pools, which other repositories may borrow too. The founder of a fork
+  // network has nearly all its objects there.
+  int64_t borrowed_bytes = 0;
+};
+
+// The newest committed size, which is not a declared read. It reads no file of the repository.
+// kFailedPrecondition if the repository is not committed, or it or a pool has no inventory yet.
+absl::StatusOr<RepositorySize> ReadSize(Transaction& transaction, const RepositoryId& id);
 
 // The quota is this key of the repository, in decimal. So it is committed, replicated and backed
 // up with the repository, a fork does not inherit it, and neither a push nor a hook can change it.

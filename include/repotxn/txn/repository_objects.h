@@ -80,9 +80,9 @@ class RepositoryObjects {
   // Applies `edits` in order to the tree of `base`, or to the empty tree for ObjectId(), and
   // returns the new tree. Creates missing directories and removes those that become empty.
   //
-  // Errors: kNotFound, a path to remove is absent; kFailedPrecondition, a file would replace a
-  // directory or the reverse; kOutOfRange, more than 512 MiB of new content, or paths in more
-  // than 500,000 directories.
+  // Errors: kNotFound, a path to remove, move or give a mode is absent; kAlreadyExists, the target
+  // of a move is taken; kFailedPrecondition, a file would replace a directory or the reverse;
+  // kOutOfRange, more than 512 MiB of new content, or paths in more than 500,000 directories.
   virtual absl::StatusOr<ObjectId> EditTree(const ObjectId& base,
                                             absl::Span<const objects::TreeEdit> edits) = 0;
 
@@ -91,6 +91,14 @@ class RepositoryObjects {
   // names with a slash in a tree make the changes of the path ambiguous.
   virtual absl::StatusOr<std::vector<ObjectId>> Log(const ObjectId& tip,
                                                     const objects::LogOptions& options) = 0;
+  // The numbers of `git rev-list --count --left-right TIP...BASE`, each at most `limit`. Where the
+  // commit-graph has the commits, the walk ends once both are known up to that limit.
+  //
+  // This and every other walk of history gives kOutOfRange after reading 10 million links to
+  // parents that the commit-graph lacks. Wrong dates in commits change no count and no range.
+  virtual absl::StatusOr<objects::AheadBehind> CountAheadBehind(const ObjectId& tip,
+                                                                const ObjectId& base,
+                                                                int64_t limit = INT64_MAX) = 0;
 };
 
 }  // namespace repotxn::txn

@@ -1,5 +1,6 @@
-// Logs, ancestry, merge bases and the merges that start no Git must equal those of stock Git, which
-// reads no commit-graph here. scripts/check-history runs this on any repository, and on more seeds.
+// Logs, ranges, counts, diffs, ancestry, merge bases and the merges that start no Git must equal
+// those of stock Git, which reads no commit-graph here. scripts/check-history runs this on any
+// repository, and on more seeds.
 #include <algorithm>
 #include <cstdlib>
 #include <iostream>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "objects/write/simple_merge.h"
@@ -34,6 +36,26 @@ std::string HexLines(const std::vector<ObjectId>& ids) {
   std::string lines;
   for (const ObjectId& id : ids) absl::StrAppend(&lines, id.ToHex(), "\n");
   return lines;
+}
+
+std::string QuotedPath(const std::string& path) {
+  return path.empty() ? "" : "'" + absl::StrReplaceAll(path, {{"'", "'\\''"}}) + "'";
+}
+
+// What `git diff-tree -r -z --raw` prints, without the score of a rename.
+std::string RawRecords(const std::vector<objects::ChangedFile>& files, ObjectFormat format) {
+  std::string records;
+  for (const objects::ChangedFile& file : files) {
+    const auto hex = [&](const ObjectId& oid) {
+      return (oid.empty() ? ObjectId::Zero(format) : oid).ToHex();
+    };
+    absl::StrAppendFormat(&records, ":%06o %06o %s %s %c%c", std::to_underlying(file.old_mode),
+                          std::to_underlying(file.mode), hex(file.old_oid), hex(file.oid),
+                          "ADMR"[std::to_underlying(file.kind)], '\0');
+    if (!file.old_path.empty()) records += file.old_path + '\0';
+    records += file.path + '\0';
+  }
+  return records;
 }
 
 // Asks a repository of the store, and each Git about source.git in the sandbox.
@@ -64,10 +86,12 @@ class HistoryJudge {
     const auto t = world_.store().Begin({}).value();
     std::vector<std::string> commands, ours;
     for (const auto& [tip, how] : questions) {
-      commands.push_back(absl::StrCat(
-          "rev-list ", how.follows_first_parent ? "--first-parent" : "", " --skip=", how.skip,
-          " -n ", std::min<int64_t>(how.limit, INT32_MAX), " ", tip.ToHex(), " -- ",
-          how.path.empty() ? "" : "'" + absl::StrReplaceAll(how.path, {{"'", "'\\''"}}) + "'"));
+      std::string excluded;
+      for (const ObjectId& oid : how.exclude) absl::StrAppend(&excluded, " ^", oid.ToHex());
+      commands.push_back(
+          absl::StrCat("ask rev-list ", how.follows_first_parent ? "--first-parent" : "",
+                       " --skip=", how.skip, " -n ", std::min<int64_t>(how.limit, INT32_MAX),
+                       excluded, " ", tip.ToHex(), " -- ", QuotedPath(how.path)));
       ASSERT_OK_AND_ASSIGN(const auto listed, t->Objects(id).value()->Log(tip, how));
       ours.push_back(HexLines(listed));
     }
@@ -79,13 +103,65 @@ class HistoryJudge {
     txn::RepositoryObjects& git = *t->Objects(id).value();
     std::vector<std::string> commands, ours;
     for (const auto& [one, other] : pairs) {
-      commands.push_back(absl::StrCat("merge-base --all ", one.ToHex(), " ", other.ToHex()));
+      commands.push_back(absl::StrCat("ask merge-base --all ", one.ToHex(), " ", other.ToHex()));
       ASSERT_OK_AND_ASSIGN(const auto bases, txn::MergeBase(*t, id, one, other));
       ours.push_back(HexLines(bases));
       EXPECT_THAT(git.IsAncestor(one, other), IsOkAndHolds(bases == std::vector{one}));
       EXPECT_THAT(git.IsAncestor(other, one), IsOkAndHolds(bases == std::vector{other}));
     }
     ExpectOutputs(commands, ours);
+  }
+
+  // Wrong clocks make Git list too much for a range, so its whole histories are subtracted then.
+  void ExpectRanges(const RepositoryId& id, const CommitPairs& pairs, bool trusts_git) {
+    const auto t = world_.store().Begin({}).value();
+    txn::RepositoryObjects& git = *t->Objects(id).value();
+    std::vector<std::string> commands, ours;
+    for (const auto& [one, other] : pairs) {
+      ASSERT_OK_AND_ASSIGN(const auto ahead, git.Log(one, {.exclude = {other}}));
+      ASSERT_OK_AND_ASSIGN(const auto behind, git.Log(other, {.exclude = {one}}));
+      for (const int64_t limit : {int64_t{0}, int64_t{2}, int64_t{20}, INT64_MAX}) {
+        const objects::AheadBehind counts{std::min<int64_t>(limit, std::ssize(ahead)),
+                                          std::min<int64_t>(limit, std::ssize(behind))};
+        EXPECT_THAT(git.CountAheadBehind(one, other, limit), IsOkAndHolds(counts)) << limit;
+      }
+      const std::string a = one.ToHex(), b = other.ToHex();
+      ours.push_back(absl::StrCat(HexLines(ahead), HexLines(behind)));
+      if (trusts_git) absl::StrAppend(&ours.back(), ahead.size(), "\t", behind.size(), "\n");
+      commands.push_back(trusts_git
+                             ? absl::StrCat("ask rev-list ", b, "..", a, "; ask rev-list ", a, "..",
+                                            b, "; ask rev-list --count --left-right ", a, "...", b)
+                             : absl::StrCat("ask rev-list ", a, " >a; ask rev-list ", b,
+                                            " >b; grep -vxFf b a || :; grep -vxFf a b"));
+    }
+    ExpectOutputs(commands, ours);
+  }
+
+  // Both Gits are asked, and the library uses the first. Returns how many diffs had a rename.
+  size_t ExpectDiffs(const RepositoryId& id, const CommitPairs& pairs,
+                     const std::vector<std::string>& paths) {
+    txn::BeginOptions reading;
+    reading.access = txn::Access::kReadOnly;
+    const auto t = world_.store().Begin(reading).value();
+    std::vector<std::string> commands, ours;
+    size_t with_renames = 0;
+    for (const auto& [from, to] : pairs) {
+      for (const bool finds_renames : {false, true}) {
+        const std::string path = ours.size() % 3 == 2 ? paths[ours.size() % paths.size()] : "";
+        const auto diff =
+            txn::Diff(*t, id, from, to, {.path = path, .finds_renames = finds_renames});
+        EXPECT_OK(diff);
+        const auto files = diff.value_or(txn::DiffResult()).files;
+        with_renames += std::ranges::contains(files, objects::ChangedFile::Kind::kRenamed,
+                                              &objects::ChangedFile::kind);
+        ours.push_back(RawRecords(files, world_.format()));
+        commands.push_back(absl::StrCat("ask diff-tree -r -z ", finds_renames ? "-M " : "",
+                                        from.ToHex(), " ", to.ToHex(), " -- ", QuotedPath(path),
+                                        " | sed -zE '/^:[0-7]{6} /{s/R[0-9]+$/R/; s/T$/M/}'"));
+      }
+    }
+    ExpectOutputs(commands, ours);
+    return with_renames;
   }
 
   // Returns how many of the merges that needed no Git were clean, and how many had conflicts.
@@ -140,12 +216,11 @@ class HistoryJudge {
   void ExpectOutputs(const std::vector<std::string>& commands,
                      const std::vector<std::string>& ours) {
     for (const std::string& git : gits_) {
-      std::string script;
-      for (const std::string& command : commands) {
-        absl::StrAppend(&script, git, " -C source.git --literal-pathspecs -c core.commitGraph=no ",
-                        command, " || [ $? = 1 ]; printf -\n");
-      }
-      const std::vector<std::string> theirs = absl::StrSplit(world_.git().Run(script), '-');
+      std::string script = absl::StrCat(
+          "ask() { ", git, " -C source.git --literal-pathspecs -c core.commitGraph=no \"$@\"; }\n");
+      for (const std::string& command : commands)
+        absl::StrAppend(&script, command, " || [ $? = 1 ]; printf '\\1'\n");
+      const std::vector<std::string> theirs = absl::StrSplit(world_.git().Run(script), '\1');
       ASSERT_EQ(theirs.size(), ours.size() + 1);
       for (size_t n = 0; n < ours.size(); ++n)
         EXPECT_EQ(ours[n], theirs[n]) << git << " " << commands[n];
@@ -178,7 +253,8 @@ void PushCommits(GitStore& world, absl::string_view path, const std::vector<Obje
 }
 
 void ExpectRandomAnswers(HistoryJudge& judge, const RepositoryId& id,
-                         absl::Span<const ObjectId> commits, SeededRandom& random) {
+                         absl::Span<const ObjectId> commits, bool has_right_clocks,
+                         SeededRandom& random) {
   const auto any = [&] { return commits[random.Below(commits.size())]; };
   std::vector<std::string> paths = OddHistory::Paths();
   paths.insert(paths.end(), {"", "d", "a/", "é", "d/e/", "never"});
@@ -195,6 +271,10 @@ void ExpectRandomAnswers(HistoryJudge& judge, const RepositoryId& id,
       logs.emplace_back(commits.back(),
                         objects::LogOptions{path, 3, how.follows_first_parent, skip});
     }
+    for (int n = 0; has_right_clocks && n < 2; ++n) {
+      how.exclude.push_back(commits[commits.size() - 1 - random.Below(40)]);
+      logs.emplace_back(commits[commits.size() - 1 - random.Below(8)], how);
+    }
     // Neighbors have several bases most often.
     const size_t near = random.Below(commits.size() - 2);
     pairs.emplace_back(commits[near], commits[near + 1 + random.Below(2)]);
@@ -203,6 +283,7 @@ void ExpectRandomAnswers(HistoryJudge& judge, const RepositoryId& id,
   }
   judge.ExpectLogs(id, logs);
   judge.ExpectBases(id, pairs);
+  judge.ExpectRanges(id, pairs, has_right_clocks);
 }
 
 class HistoryAgreementTest : public ::testing::TestWithParam<size_t> {
@@ -218,7 +299,8 @@ TEST_P(HistoryAgreementTest, WalksWithoutInAndBeyondAGraphInAForkAndToShallowEnd
   const std::vector<ObjectId> commits = judge_.Import(OddHistory(GetParam()).Tangle(240, clocks));
   const auto expect = [&](const char* stage, const RepositoryId& id, size_t count) {
     SCOPED_TRACE(stage);
-    ExpectRandomAnswers(judge_, id, absl::MakeSpan(commits).first(count), random_);
+    ExpectRandomAnswers(judge_, id, absl::MakeSpan(commits).first(count),
+                        clocks == OddHistory::Clocks::kRight, random_);
   };
   PushCommits(world_, "r", commits, 0, 160);
   expect("no graph", id_, 160);
@@ -256,6 +338,9 @@ TEST_P(HistoryAgreementTest, MergesOfLinesAndOfTrees) {
   EXPECT_GT(clean, kForks / 5);
   EXPECT_GT(conflicts, 0U);
   EXPECT_LT(clean + conflicts, kForks);
+  pairs.resize(kForks / 10);
+  const size_t with_renames = judge_.ExpectDiffs(id_, pairs, OddHistory::Paths());
+  EXPECT_EQ(with_renames > 0, GetParam() % 3 == 0);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, HistoryAgreementTest,
@@ -274,16 +359,19 @@ TEST(GivenHistoryTest, DISABLED_AgreesWithGit) {
   world.git().Run("git clone -q --bare --shared --single-branch -- \"$(cat source)\" source.git");
   HistoryJudge judge(&world);
   const RepositoryId id = world.Create("r");
-  // The last commits stay outside the graph.
-  ASSERT_OK(world.Push("source.git", "HEAD~20", "r", "refs/heads/main"));
-  ASSERT_OK(WriteIndexesOf(world, id));
-  ASSERT_OK(world.Push("source.git", "HEAD", "r", "refs/heads/main", "^HEAD~20"));
-
   const std::vector<ObjectId> parents = judge.Ids(absl::StrCat(
       "rev-list --min-parents=2 --max-parents=2 --format=%P --no-commit-header HEAD -n ", count));
   CommitPairs pairs;
   for (size_t n = 0; n < parents.size(); n += 2) pairs.emplace_back(parents[n], parents[n + 1]);
+  const RepositoryId without_graph = world.Create("plain");
+  ASSERT_OK(world.Push("source.git", "HEAD", "plain", "refs/heads/main"));
+  judge.ExpectRanges(without_graph, pairs, /*trusts_git=*/true);
+  // The last commits stay outside the graph.
+  ASSERT_OK(world.Push("source.git", "HEAD~20", "r", "refs/heads/main"));
+  ASSERT_OK(WriteIndexesOf(world, id));
+  ASSERT_OK(world.Push("source.git", "HEAD", "r", "refs/heads/main", "^HEAD~20"));
   judge.ExpectBases(id, pairs);
+  judge.ExpectRanges(id, pairs, /*trusts_git=*/true);
   const auto [clean, conflicts] = judge.ExpectSimpleMerges(id, pairs);
 
   const std::vector<std::string> paths = absl::StrSplit(
@@ -294,7 +382,19 @@ TEST(GivenHistoryTest, DISABLED_AgreesWithGit) {
     logs.emplace_back(tip, objects::LogOptions{.path = paths[random.Below(paths.size())],
                                                .follows_first_parent = logs.size() % 4 == 0});
   }
+  CommitPairs pulls;
+  const auto t = world.store().Begin({}).value();
+  for (const auto& [ours, theirs] : pairs) {
+    const std::vector<ObjectId> bases = txn::MergeBase(*t, id, ours, theirs).value();
+    pulls.emplace_back(bases.empty() ? ours : bases.front(), theirs);
+    const auto files =
+        txn::Diff(*t, id, pulls.back().first, theirs, {.finds_renames = false}).value().files;
+    if (!files.empty())
+      logs.emplace_back(theirs, objects::LogOptions{.path = files[logs.size() % files.size()].path,
+                                                    .exclude = {ours}});
+  }
   judge.ExpectLogs(id, logs);
+  std::cout << judge.ExpectDiffs(id, pulls, paths) << " diffs with renames; ";
   std::cout << pairs.size() << " merges, " << clean << " clean and " << conflicts
             << " with conflicts without Git; " << logs.size() << " logs\n";
 }

@@ -110,26 +110,37 @@ class MergeHistory {
 class MergeComparison {
  public:
   // It makes only the calls that `calls` names.
-  explicit MergeComparison(GitStore* world, std::string calls = "base merge squash ff-only rebase")
+  explicit MergeComparison(GitStore* world,
+                           std::string calls = "base merge squash ff-only rebase pick revert")
       : world_(*world), id_(world->Create("a")), calls_(std::move(calls)) {
     EXPECT_OK(world_.Push("work", "HEAD", "a", "refs/heads/main"));
   }
 
-  // Takes the newest merges that could not have been a fast-forward. Returns how often each call
-  // had each outcome.
+  // Takes the newest merges that could not have been a fast-forward, or all for picks. Returns how
+  // often each call had each outcome.
   std::map<std::string, int> Run(int count) {
-    const std::string listed = world_.git().Run(
-        "git -C work rev-list --min-parents=2 --max-parents=2 --format=%P --no-commit-header HEAD");
+    const std::string listed =
+        world_.git().Run("git -C work rev-list --min-parents=2 --max-parents=2 --parents HEAD");
+    ObjectId later;
     for (const absl::string_view line : absl::StrSplit(listed, '\n', absl::SkipEmpty())) {
-      const std::vector<std::string> parents = absl::StrSplit(line, ' ');
+      const std::vector<std::string> ids = absl::StrSplit(line, ' ');
       std::string ignored;
-      if (world_.git().TryRun(absl::StrCat("git -C work merge-base --is-ancestor ", line),
-                              &ignored) == 0)
-        continue;
+      const bool is_fast_forward =
+          world_.git().TryRun(
+              absl::StrCat("git -C work merge-base --is-ancestor ", ids[1], " ", ids[2]),
+              &ignored) == 0;
+      const bool only_picks = calls_.find_first_not_of("pick revert") == std::string::npos;
+      if (is_fast_forward && !only_picks) continue;
       SCOPED_TRACE(line);
-      const ObjectId ours = *ObjectId::FromHex(parents[0]), theirs = *ObjectId::FromHex(parents[1]);
-      Compare(ours, theirs);
-      if (const CurrentGit current; current.ok()) Compare(ours, theirs);
+      const ObjectId merge = *ObjectId::FromHex(ids[0]), ours = *ObjectId::FromHex(ids[1]),
+                     theirs = *ObjectId::FromHex(ids[2]);
+      const auto compare = [&] {
+        Compare(ours, theirs);
+        ComparePicks(merge, ours, theirs, later.empty() ? merge : later);
+      };
+      compare();
+      if (const CurrentGit current; current.ok()) compare();
+      later = merge;
       if (++outcomes_["compared"] == count) break;
     }
     EXPECT_OK(world_.store().Materialize());
@@ -170,6 +181,36 @@ class MergeComparison {
     EXPECT_OK(t->Commit().status);
   }
 
+  // In turn, it takes the last commit of the merged side, and the merge from either parent.
+  void ComparePicks(const ObjectId& merge, const ObjectId& ours, const ObjectId& theirs,
+                    const ObjectId& later) {
+    const int turn = outcomes_["compared"] % 4;
+    const ObjectId commit = turn < 2 ? theirs : merge;
+    txn::CherryPickOptions options{.parent = turn == 3 ? 2 : 1,
+                                   .committer = {"C", "c@example.org", 1700000000}};
+    ASSERT_OK_AND_ASSIGN(const auto t, world_.store().Begin({}));
+    txn::RepositoryObjects& git = *t->Objects(id_).value();
+    const auto expect = [&](const char* call, const ObjectId& onto, const std::string& command,
+                            const std::string& then) {
+      // Git also fails if no file would change.
+      Expect(
+          call, [&] { return txn::CherryPick(*t, id_, onto, commit, options); }, onto.ToHex(),
+          absl::StrCat("{ ", command, " -m ", options.parent, " ", commit.ToHex(), then,
+                       "; } || { [ -z \"$(git ls-files -u)\" ] && git diff --cached --quiet; }"),
+          commit.ToHex());
+    };
+    expect("pick", git.Resolve(ours.ToHex() + (turn < 2 ? "" : "^")).value_or(ours),
+           "git cherry-pick --allow-empty-message", "");
+    options.reverts = true;
+    // Older versions of Git word the revert of a revert differently.
+    if (git.ReadCommit(commit)->message.starts_with("Revert \"")) options.message = "Again\n";
+    expect("revert", turn == 0 ? merge : later,
+           absl::StrCat("export GIT_AUTHOR_NAME=C GIT_AUTHOR_EMAIL=c@example.org; git revert ",
+                        options.message.empty() ? "--no-edit" : "-n"),
+           options.message.empty() ? "" : " && git commit -q -m Again");
+    EXPECT_OK(t->Commit().status);
+  }
+
   // Runs `script` in the work tree, with the Git that the library uses.
   std::string RunStock(const std::string& script) {
     return world_.git().Run(
@@ -179,16 +220,18 @@ class MergeComparison {
   // Runs `command` on a checkout of `start`, and expects the same result.
   void Expect(const std::string& call,
               absl::FunctionRef<absl::StatusOr<txn::MergeResult>()> own_call,
-              const std::string& start, const std::string& command) {
+              const std::string& start, const std::string& command,
+              const std::string& picked = "") {
     if (!calls_.contains(call)) return;
     SCOPED_TRACE(absl::StrCat(call, " with ", objects::GitProgram()));
     const absl::StatusOr<txn::MergeResult> result = own_call();
     ASSERT_OK(result);
     const std::string stock = RunStock(absl::StrCat(
         "git checkout -q -f --detach ", start, "\nif { ", command,
-        "; } >&2; then git rev-parse HEAD; exit; fi\n"
-        "if [ -d .git/rebase-merge ]; then cat .git/REBASE_HEAD; fi\n"
-        "git ls-files -u -z | cut -z -f 2- | sed -zE 's/~(HEAD|[0-9a-f]{7}.*)$//' | "
+        "; } >../said 2>&1; then git rev-parse HEAD; exit; fi\n"
+        "if [ -d .git/rebase-merge ]; then cat .git/REBASE_HEAD; fi\n",
+        picked.empty() ? "" : "echo " + picked + "\n",
+        "git ls-files -u -z | cut -z -f 2- | sed -zE 's/~(HEAD|(parent of )?[0-9a-f]{7}.*)$//' | "
         "LC_ALL=C sort -uz | tr '\\0' '\\n'\n"
         "rm -rf .git/rebase-merge .git/REBASE_HEAD && git reset -q --hard && git clean -qfdx"));
     std::string own;
@@ -196,7 +239,10 @@ class MergeComparison {
       if (!commit.empty()) absl::StrAppend(&own, commit.ToHex(), "\n");
     }
     for (const std::string& path : result->conflicts) absl::StrAppend(&own, path, "\n");
-    EXPECT_EQ(own, stock);
+    const std::string said = world_.git().Read("said");
+    // Git cannot write its own result of some directory renames into the index.
+    if (!result->succeeded() && said.contains("cache entry has null sha1")) return;
+    EXPECT_EQ(own, stock) << said;
     const bool is_conflict = result->outcome == txn::MergeOutcome::kConflict;
     ++outcomes_[call + (result->succeeded() ? " succeeded"
                         : is_conflict       ? " conflict"
@@ -222,8 +268,8 @@ TEST(MergeAgreementTest, GeneratedHistories) {
       outcomes[outcome] += count;
   }
   EXPECT_EQ(outcomes["compared"], 2 * kMerges);
-  for (const char* outcome :
-       {"merge succeeded", "merge conflict", "rebase succeeded", "rebase conflict"})
+  for (const char* outcome : {"merge succeeded", "merge conflict", "rebase succeeded",
+                              "rebase conflict", "pick succeeded", "revert succeeded"})
     EXPECT_GT(outcomes[outcome], 0) << outcome;
 }
 
@@ -243,10 +289,10 @@ TEST_P(BranchAgreementTest, MergesAndRebasesOfOddBranches) {
   world.git().Run(absl::StrCat(
       "git init -q -b main --object-format=", ObjectFormatName(world.format()),
       " work && cd work && git config core.symlinks false && git fast-import --quiet <../stream"));
-  auto outcomes = MergeComparison(&world, "merge rebase").Run(kMerges);
+  auto outcomes = MergeComparison(&world, "merge rebase pick revert").Run(kMerges);
   EXPECT_EQ(outcomes["compared"], kMerges);
-  for (const char* outcome :
-       {"merge succeeded", "merge conflict", "rebase succeeded", "rebase conflict"})
+  for (const char* outcome : {"merge succeeded", "merge conflict", "rebase succeeded",
+                              "rebase conflict", "pick succeeded", "revert succeeded"})
     EXPECT_GT(outcomes[outcome], 0) << outcome;
 }
 
