@@ -9,8 +9,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/diff_output.h"
 #include "server/admin/base/call_stream.h"
-#include "server/admin/base/diff_output.h"
 
 namespace repotxn::admin {
 namespace {
@@ -42,8 +42,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string whole = RewriteCallStream(bytes, size);
   if (RewriteCallStream(bytes, 3) != whole || RewriteCallStream(whole, 7) != whole) std::abort();
   absl::string_view patch = bytes;
-  for (const auto& file : repotxn::admin::TakeChangedFiles(&patch).value_or(nullptr)) {
-    if (!absl::StrContains(bytes, file.at("path").get<std::string>())) std::abort();
+  if (const auto files = repotxn::objects::TakeChangedFiles(&patch); files.ok()) {
+    for (const auto& file : *files) {
+      if (!absl::StrContains(bytes, file.path)) std::abort();
+    }
   }
   return 0;
 }

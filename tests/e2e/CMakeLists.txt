@@ -70,6 +70,7 @@ repotxn_e2e(OddObjectsAreJudgedAsByGit git/pushes --seed 1 --seeds 1 --sample 20
 repotxn_e2e(GitIsToldWhyAPushIsRefused git/clients)
 repotxn_e2e(EveryWayInHasTheSameGuards git/guards)
 repotxn_e2e(ContentRoutesAgreeWithGit git/content)
+repotxn_e2e(PullRequestsNeedNoGitCommand git/pull_requests)
 repotxn_e2e(PagesAddUpToGitsListings git/pages)
 repotxn_e2e(MergesOutliveNoClientAndShowNoPath git/merges)
 repotxn_e2e(AbortEndsAStalledDownload server/stalled_download)

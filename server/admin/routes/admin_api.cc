@@ -192,7 +192,7 @@ const std::vector<RouteRule>& AdminRoutes() {
     for (const auto rows : {RepositoryRoutes, RefFormatRoutes, LinkRoutes, TransferRoutes, GroupRoutes, RefRoutes,
                             RefHistoryRoutes, FileRoutes, KeyRoutes, HousekeepingRoutes, ExpungeRoutes, ScrubRoutes,
                             NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes, QuotaRoutes, ContentRoutes, BranchRoutes,
-                            BatchRoutes, BucketRoutes, OpenApiRoutes}) {
+                            MergeRoutes, BatchRoutes, BucketRoutes, OpenApiRoutes}) {
       for (RouteRule& rule : rows()) all->push_back(std::move(rule));
     }
     return all;

@@ -1,9 +1,7 @@
 // Reading what is in commits: files, directories, history, differences and archives.
-#include <iconv.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <cstdint>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <utility>
@@ -12,10 +10,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
+#include "objects/format/commit_encoding.h"
 #include "objects/format/input_errors.h"
 #include "objects/read/object_graph.h"
-#include "server/admin/base/diff_output.h"
 #include "server/admin/base/json_fields.h"
 #include "server/admin/base/json_writer.h"
 #include "server/admin/base/page_token.h"
@@ -25,6 +24,7 @@
 #include "storage/status_macros.h"
 #include "txn/activity.h"
 #include "txn/current_answers.h"
+#include "txn/object_loan.h"
 
 namespace repotxn::admin {
 namespace {
@@ -33,12 +33,12 @@ using objects::EntryMode;
 
 constexpr size_t kShownMessageBytesMax = 64 << 10;
 constexpr int64_t kLogPageBytes = 4 << 20;
-constexpr size_t kDiffOutputBytesMax = 8 << 20;
-constexpr ChangeLimits kDiffLimits = {"diff", 10'000, int64_t{1} << 30};
-constexpr ChangeLimits kArchiveLimits = {"archive", 250'000, int64_t{4} << 30};
-constexpr ChangeLimits kIndexedLimits = {"commit", 1'000'000, int64_t{1} << 40};
-// For a command whose answer is collected in memory.
-constexpr absl::Duration kContentGitTimeout = absl::Minutes(1);
+constexpr int64_t kPatchBytesMax = 8 << 20;
+constexpr int64_t kDiffEntriesMax = 10'000;
+constexpr objects::ChangeLimits kArchiveLimits = {"archive", 250'000, int64_t{4} << 30};
+constexpr objects::ChangeLimits kIndexedLimits = {"commit", 1'000'000, int64_t{1} << 40};
+// For a walk or a command whose answer is collected in memory.
+constexpr absl::Duration kContentTimeout = absl::Minutes(1);
 
 // A path inside a tree, without a slash at its end. Empty if the parameter is absent.
 absl::StatusOr<std::string> TreePathOf(const Call& call, const std::string& name) {
@@ -68,18 +68,24 @@ absl::StatusOr<Reply> SendRawFile(const Call& call, const ShownContent& shown,
   return Reply{200, {{"id", entry.oid.ToHex()}}};
 }
 
+absl::Status NotAPageToken() {
+  return FieldError("invalid value: expected the `next` of the previous page", "after");
+}
+
 struct ContentPage {
   CommitPageToken start;
   int limit = 0;
 
   static absl::StatusOr<ContentPage> Of(const Call& call, const ShownContent& shown) {
+    return Of(call, shown, QueryOr(call, "rev", "HEAD"), QueryOr(call, "after", ""));
+  }
+  static absl::StatusOr<ContentPage> Of(const Call& call, const ShownContent& shown,
+                                        std::string revision, const std::string& after) {
     ContentPage page;
     REPOTXN_ASSIGN_OR_RETURN(page.limit, LimitOf(call));
-    std::string revision = QueryOr(call, "rev", "HEAD");
-    if (const std::string given = QueryOr(call, "after", ""); !given.empty()) {
-      const auto token = CommitPageToken::Parse(given);
-      if (!token)
-        return FieldError("invalid value: expected the `next` of the previous page", "after");
+    if (!after.empty()) {
+      const auto token = CommitPageToken::Parse(after);
+      if (!token) return NotAPageToken();
       page.start.skipped = token->skipped;
       revision = token->commit.ToHex();
     }
@@ -153,41 +159,6 @@ void WriteIdentity(absl::string_view role, const objects::Identity& identity, Js
   out.EndObject();
 }
 
-// Returns false, and leaves `*text` unspecified, if it is not valid in `encoding`. Stops once it
-// has more than is shown.
-bool ConvertToUtf8(const std::string& encoding, std::string* text) {
-  // Git knows this spelling, and the C library does not.
-  const bool is_latin1 = absl::EqualsIgnoreCase(encoding, "latin-1");
-  iconv_t converter = iconv_open("UTF-8", is_latin1 ? "ISO-8859-1" : encoding.c_str());
-  if (reinterpret_cast<intptr_t>(converter) == -1) return false;
-  constexpr size_t kGrowthMax = 16;
-  std::string converted(std::min(kGrowthMax * text->size(), 2 * kShownMessageBytesMax), '\0');
-  char* from = text->data();
-  char* to = converted.data();
-  size_t left = text->size();
-  size_t room = converted.size();
-  const bool is_valid = iconv(converter, &from, &left, &to, &room) != SIZE_MAX || errno == E2BIG;
-  // Some encodings hold back the last letter, in case an accent follows.
-  iconv(converter, nullptr, nullptr, &to, &room);
-  iconv_close(converter);
-  text->assign(converted.data(), to);
-  return is_valid;
-}
-
-// As in `git log`, a commit that cannot be converted is shown as it is stored.
-objects::Commit InUtf8(objects::Commit commit) {
-  const auto header =
-      std::ranges::find(commit.extra_headers, "encoding", &objects::ExtraHeader::name);
-  if (header == commit.extra_headers.end()) return commit;
-  objects::Commit converted = commit;
-  for (std::string* const text :
-       {&converted.author.name, &converted.author.email, &converted.committer.name,
-        &converted.committer.email, &converted.message}) {
-    if (!ConvertToUtf8(header->value, text)) return commit;
-  }
-  return converted;
-}
-
 void WriteShownCommit(const ObjectId& oid, const objects::Commit& commit, JsonWriter& out) {
   out.BeginObject();
   out.Id("id", oid);
@@ -202,16 +173,15 @@ void WriteShownCommit(const ObjectId& oid, const objects::Commit& commit, JsonWr
   out.EndObject();
 }
 
-absl::StatusOr<Reply> ListCommits(const Call& call, const ShownContent& shown,
-                                  const std::string& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const ContentPage page, ContentPage::Of(call, shown));
-  // One more than asked for tells whether there is a next page.
-  const objects::LogOptions options{
-      .path = path, .limit = page.limit + 1, .skip = page.start.skipped};
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids,
-                           shown.git().Log(page.start.commit, options));
-  JsonWriter out;
-  out.BeginObject();
+// One more than asked for tells whether there is a next page.
+objects::LogOptions LogOfPage(const ContentPage& page) {
+  return {.limit = page.limit + 1, .skip = page.start.skipped};
+}
+
+// Writes `commits`, and a `next` that begins with `prefix`, and ends the reply.
+absl::StatusOr<Reply> FinishWithCommits(const Call& call, const ShownContent& shown,
+                                        const ContentPage& page, const std::vector<ObjectId>& ids,
+                                        const std::string& prefix, JsonWriter out) {
   out.BeginArray("commits");
   size_t listed = 0;
   for (int64_t bytes = 0;
@@ -223,12 +193,79 @@ absl::StatusOr<Reply> ListCommits(const Call& call, const ShownContent& shown,
     REPOTXN_ASSIGN_OR_RETURN(objects::Commit commit,
                              objects::ParseCommit(object.content, oid.format()));
     bytes += std::ssize(object.content);
-    WriteShownCommit(oid, InUtf8(std::move(commit)), out);
+    WriteShownCommit(oid, objects::InUtf8(std::move(commit), kShownMessageBytesMax), out);
   }
   out.EndArray();
-  if (listed < ids.size()) out.Bytes("next", page.After(listed));
+  if (listed < ids.size()) out.Bytes("next", prefix + page.After(listed));
   out.EndObject();
   return std::move(out).Finish(call);
+}
+
+absl::StatusOr<Reply> ListCommits(const Call& call, const ShownContent& shown,
+                                  const std::string& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const ContentPage page, ContentPage::Of(call, shown));
+  objects::LogOptions options = LogOfPage(page);
+  options.path = path;
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids,
+                           shown.git().Log(page.start.commit, options));
+  JsonWriter out;
+  out.BeginObject();
+  return FinishWithCommits(call, shown, page, ids, "", std::move(out));
+}
+
+// Its `next` is the commit `from`, a dot, and that of a log.
+absl::StatusOr<Reply> CompareCommits(const Call& call, const ShownContent& shown,
+                                     const std::string& /*path*/) {
+  if (!call.query.contains("to") && !call.query.contains("after"))
+    return FieldError("missing required parameter", "to");
+  std::string base = QueryOr(call, "from", "HEAD"), after = QueryOr(call, "after", "");
+  if (!after.empty()) {
+    base = after.substr(0, after.find('.'));
+    if (base.size() + 1 >= after.size() || !ObjectId::FromHex(base).ok()) return NotAPageToken();
+    after.erase(0, base.size() + 1);
+  }
+  const auto named = call.query.find("source");
+  REPOTXN_ASSIGN_OR_RETURN(
+      const ShownContent source,
+      shown.OpenSource(named != call.query.end() ? std::optional(named->second) : std::nullopt));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId from, shown.ResolveCommit(base));
+  REPOTXN_ASSIGN_OR_RETURN(const ContentPage page,
+                           ContentPage::Of(call, source, QueryOr(call, "to", ""), after));
+  const ObjectId& to = page.start.commit;
+  txn::ObjectLoan loan(&shown.transaction(), shown.id(), source.id());
+  REPOTXN_RETURN_IF_ERROR(loan.Begin());
+  REPOTXN_ASSIGN_OR_RETURN(const auto bases,
+                           txn::MergeBase(shown.transaction(), shown.id(), from, to));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::AheadBehind counts,
+                           shown.git().CountAheadBehind(to, from));
+  objects::LogOptions options = LogOfPage(page);
+  options.exclude = {from};
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, shown.git().Log(to, options));
+  loan.End();
+  JsonWriter out;
+  out.BeginObject();
+  out.Fields({{"from", from.ToHex()},
+              {"to", to.ToHex()},
+              {"merge_base", bases.empty() ? Json() : Json(bases.front().ToHex())},
+              {"ahead", counts.ahead},
+              {"behind", counts.behind}});
+  return FinishWithCommits(call, source, page, ids, from.ToHex() + ".", std::move(out));
+}
+
+Json ChangedFileJson(const objects::ChangedFile& file) {
+  constexpr const char* kStatuses[] = {"added", "deleted", "modified", "renamed"};
+  const auto octal = [](EntryMode mode) {
+    return absl::StrFormat("%06o", std::to_underlying(mode));
+  };
+  Json item = {{"status", kStatuses[std::to_underlying(file.kind)]}};
+  if (!file.old_path.empty()) SetBytes(item, "old_path", file.old_path);
+  SetBytes(item, "path", file.path);
+  if (!file.old_oid.empty())
+    item.update({{"old_mode", octal(file.old_mode)}, {"old_id", file.old_oid.ToHex()}});
+  if (!file.oid.empty()) item.update({{"mode", octal(file.mode)}, {"id", file.oid.ToHex()}});
+  if (file.is_binary) item["binary"] = true;
+  if (!file.is_binary) item.update({{"additions", file.additions}, {"deletions", file.deletions}});
+  return item;
 }
 
 absl::StatusOr<Reply> ShowDiff(const Call& call, const ShownContent& shown,
@@ -241,29 +278,20 @@ absl::StatusOr<Reply> ShowDiff(const Call& call, const ShownContent& shown,
   const absl::StatusOr<ObjectId> from =
       has_from ? shown.ResolveCommit(call.query.at("from")) : shown.git().Resolve(to.ToHex() + "^");
   if (has_from || !absl::IsNotFound(from.status())) REPOTXN_RETURN_IF_ERROR(from.status());
-  const ObjectId base = from.value_or(objects::EmptyTree(to.format()));
-  REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(base, to, path, kDiffLimits));
-
-  std::vector<std::string> command = {"diff-tree",     "-r",           "-z",
-                                      "--raw",         "--numstat",    "--find-renames",
-                                      "--no-ext-diff", "--no-textconv"};
-  if (patch == "true") command.emplace_back("--patch");
-  command.insert(command.end(), {base.ToHex(), to.ToHex()});
-  std::string output;
-  const auto collect = [&output](absl::string_view bytes) {
-    absl::StrAppend(&output, bytes);
-    if (output.size() <= kDiffOutputBytesMax) return absl::OkStatus();
-    return absl::ResourceExhaustedError(absl::StrCat("the patch is too large: expected at most ",
-                                                     kDiffOutputBytesMax >> 20,
-                                                     " MiB; ask for a path, or for no patch"));
-  };
-  const txn::GitOptions options = {
-      .output = collect, .timeout = kContentGitTimeout, .settings = {"core.bigFileThreshold=8m"}};
-  REPOTXN_RETURN_IF_ERROR(shown.RunGit(std::move(command), path, options).status());
-  Json body = {{"from", from.ok() ? Json(from->ToHex()) : Json()}, {"to", to.ToHex()}};
-  absl::string_view rest = output;
-  REPOTXN_ASSIGN_OR_RETURN(body["files"], TakeChangedFiles(&rest));
-  if (patch == "true") SetBytes(body, "patch", std::string(rest));
+  const txn::DiffOptions options = {.path = path,
+                                    .counts_lines = true,
+                                    .makes_patch = patch == "true",
+                                    .entries_max = kDiffEntriesMax,
+                                    .patch_bytes_max = kPatchBytesMax};
+  REPOTXN_ASSIGN_OR_RETURN(
+      const txn::DiffResult diff,
+      txn::Diff(shown.transaction(), shown.id(), from.value_or(ObjectId()), to, options));
+  Json body = {{"from", from.ok() ? Json(from->ToHex()) : Json()},
+               {"to", to.ToHex()},
+               {"files", Json::array()}};
+  for (const objects::ChangedFile& file : diff.files)
+    body["files"].push_back(ChangedFileJson(file));
+  if (options.makes_patch) SetBytes(body, "patch", diff.patch);
   return Reply{200, std::move(body)};
 }
 
@@ -278,15 +306,12 @@ absl::StatusOr<Reply> SendArchive(const Call& call, const ShownContent& shown,
                            shown.ResolveCommit(QueryOr(call, "rev", "HEAD")));
   REPOTXN_RETURN_IF_ERROR(shown.git().FindPath(commit, path).status());
   // Git reads the whole tree into an index, whatever the path.
-  const ObjectId none = objects::EmptyTree(commit.format());
   AttributeFiles attributes;
   if (!path.empty()) {
-    REPOTXN_RETURN_IF_ERROR(
-        shown.CheckChanges(none, commit, "", kIndexedLimits, nullptr, &attributes));
+    REPOTXN_RETURN_IF_ERROR(shown.CheckFiles(commit, "", kIndexedLimits, nullptr, &attributes));
   }
   std::vector<LargeFile> large;
-  REPOTXN_RETURN_IF_ERROR(
-      shown.CheckChanges(none, commit, path, kArchiveLimits, &large, &attributes));
+  REPOTXN_RETURN_IF_ERROR(shown.CheckFiles(commit, path, kArchiveLimits, &large, &attributes));
   const bool may_expand = MayExpandPlaceholders(shown, attributes);
   // Git takes zero for no limit.
   const std::string allocation = absl::StrCat(may_expand ? ArchiveAllocationBytesMax(large) : 0);
@@ -308,7 +333,6 @@ absl::StatusOr<Reply> SendArchive(const Call& call, const ShownContent& shown,
   return Reply{200, {{"commit", commit.ToHex()}}};
 }
 
-// With `kIsTimed`, the read starts no Git, whose timeout bounds the others.
 template <auto kRead, bool kIsTimed = false>
 absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string path, TreePathOf(matched.call, "path"));
@@ -316,7 +340,7 @@ absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = call.deadline;
   begin.cancellation = call.cancellation;
-  if (kIsTimed) begin.deadline = std::min(begin.deadline, absl::Now() + kContentGitTimeout);
+  if (kIsTimed) begin.deadline = std::min(begin.deadline, absl::Now() + kContentTimeout);
   // A download may wait for its client for long, and an abort has to reach it there.
   std::shared_ptr<txn::TrackedTransaction> download;
   if (call.cut_off) {
@@ -349,7 +373,10 @@ std::vector<RouteRule> ContentRoutes() {
       row("repositories/-/tree", ServeContent<ListTree>, {"rev", "path", "after", "limit"}),
       row("repositories/-/log", ServeContent<ListCommits, /*kIsTimed=*/true>,
           {"rev", "path", "after", "limit"}),
-      row("repositories/-/diff", ServeContent<ShowDiff>, {"from", "to", "path", "patch"}),
+      row("repositories/-/compare", ServeContent<CompareCommits, /*kIsTimed=*/true>,
+          {"from", "to", "source", "after", "limit"}),
+      row("repositories/-/diff", ServeContent<ShowDiff, /*kIsTimed=*/true>,
+          {"from", "to", "path", "patch"}),
       row("repositories/-/archive", ServeContent<SendArchive>, {"rev", "path", "format", "prefix"},
           CallKind::kDownload),
   };

@@ -17,6 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/current_answers.h"
 #include "txn/fork_network.h"
+#include "txn/quota.h"
 #include "txn/read_only.h"
 
 namespace repotxn::admin {
@@ -155,6 +156,9 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   const absl::StatusOr<txn::InventorySummary> size = matched.store.Inventory(path);
   if (!size.ok()) return absl::IsFailedPrecondition(size.status()) ? absl::StatusOr<Reply>(reply) : size.status();
   reply.body["bytes"] = size->pack_bytes + size->file_bytes;
+  const absl::StatusOr<txn::RepositorySize> with_pools = txn::ReadSize(*transaction, id);
+  if (!absl::IsFailedPrecondition(with_pools.status())) REPOTXN_RETURN_IF_ERROR(with_pools.status());
+  if (with_pools.ok()) reply.body["borrowed_bytes"] = with_pools->borrowed_bytes;
   reply.body["packs"] = size->packs;
   return reply;
 }

@@ -19,8 +19,9 @@ ShapeTable RepositoryShapes() {
       {"GET repositories", {"listRepositories", "repositories!:[{" + row + "}] next"}},
       {"POST repositories", {"createRepository", made, "path! format ref_format head ensure:bool"}},
       {"GET repositories/*",
-       {"getRepository", row + "head!:bytes read_only!:bool alternates!:[{id! path!}] network "
-                               "sharing:bool members!:[{id! path!}] bytes:int packs:int"}},
+       {"getRepository",
+        row + "head!:bytes read_only!:bool alternates!:[{id! path!}] network "
+              "sharing:bool members!:[{id! path!}] bytes:int borrowed_bytes:int packs:int"}},
       {"DELETE repositories/*", {"deleteRepository", Written("id")}},
       {"GET deleted", {"listDeletedRepositories", "repositories!:[{" + row + "}]"}},
       {"POST purge", {"purgeRepository", Written("id path"), "repository!"}},
@@ -95,25 +96,31 @@ ShapeTable RefAndKeyShapes() {
 ShapeTable ContentShapes() {
   const std::string person = "{name:bytes email:bytes time}";
   const std::string write = " expected message:bytes committer:" + person;
+  const std::string commits = "commits!:[{id! tree! parents!:[string] author!:" + person +
+                              " committer!:" + person + " message!:bytes truncated:bool}] next";
   const std::string moved = Written("commit old messages:bytes");
   return {
       {"GET repositories/-/raw", {"getRawFile", ""}},
       {"GET repositories/-/archive", {"getArchive", ""}},
       {"GET repositories/-/tree",
        {"listTree", "commit! id! entries!:[{name!:bytes type! mode! id! size:int}] next"}},
-      {"GET repositories/-/log",
-       {"listCommits", "commits!:[{id! tree! parents!:[string] author!:" + person +
-                           " committer!:" + person + " message!:bytes truncated:bool}] next"}},
+      {"GET repositories/-/log", {"listCommits", commits}},
+      {"GET repositories/-/compare",
+       {"compareCommits", "from! to! merge_base!:string? ahead!:int behind!:int " + commits}},
       {"GET repositories/-/diff",
        {"getDiff",
         "from!:string? to! patch:bytes files!:[{status! path!:bytes old_path:bytes mode id "
         "old_mode old_id additions:int deletions:int binary:bool}]"}},
       {"POST repositories/-/commits",
        {"createCommit", moved,
-        "branch:bytes start changes!:[{path:bytes content:bytes mode delete:bool}] author!:" +
+        "branch:bytes start changes!:[{path:bytes content:bytes content_base64 mode delete:bool "
+        "from:bytes submodule}] author!:" +
             person + write}},
       {"POST repositories/-/merge",
-       {"merge", moved, "from:bytes into:bytes method author:" + person + write}},
+       {"merge",
+        "outcome transaction_id lsn:int position commit old messages:bytes dry_run:bool "
+        "warnings:[string]",
+        "from:bytes into:bytes source method parent:int dry_run:bool author:" + person + write}},
       {"POST batch",
        {"runBatch",
         Written("messages:bytes results:[{operation!:int commit old id quota_bytes:int? "
@@ -230,7 +237,7 @@ std::map<std::string, RouteShape> RouteShapes() {
 
 std::string ErrorShape() {
   return "error!:{code! message! detail!:{}} outcome transaction_id ask operation:int "
-         "precondition:int conflicts:[bytes] messages:bytes";
+         "precondition:int conflicts:[bytes] stopped_at dry_run:bool messages:bytes";
 }
 
 }  // namespace repotxn::admin

@@ -122,6 +122,7 @@ std::vector<RouteRule> BucketRoutes();
 std::vector<RouteRule> OutcomeRoutes();
 std::vector<RouteRule> ContentRoutes();
 std::vector<RouteRule> BranchRoutes();
+std::vector<RouteRule> MergeRoutes();
 std::vector<RouteRule> BatchRoutes();
 std::vector<RouteRule> OpenApiRoutes();
 

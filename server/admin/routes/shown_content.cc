@@ -1,19 +1,17 @@
 #include "server/admin/routes/shown_content.h"
 
 #include <algorithm>
-#include <array>
 #include <climits>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/error_detail.h"
 #include "objects/format/input_errors.h"
-#include "objects/read/cached_reader.h"
 #include "objects/read/revision.h"
 #include "objects/read/tree_zip.h"
 #include "protocol/fetch/fetch_policy.h"
-#include "protocol/fetch/fetch_reader.h"
 #include "protocol/push/push_judge.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
@@ -21,86 +19,29 @@
 #include "txn/repository_settings.h"
 
 namespace repotxn::admin {
-namespace {
-
-// Counts what differs between two trees, and stops at the limits.
-class ChangeCount {
- public:
-  // The entries of one name in both trees. An absent one has an empty id.
-  using Pair = std::array<objects::TreeEntry, 2>;
-
-  ChangeCount(std::shared_ptr<objects::ObjectLookup> lookup, const ChangeLimits& limits,
-              std::vector<LargeFile>* large, AttributeFiles* attributes)
-      : reader_(std::move(lookup)), limits_(limits), large_(large), attributes_(attributes) {}
-
-  absl::Status Run(const Pair& roots) {
-    for (open_ = {{roots, 0}}; !open_.empty();) {
-      const auto [pair, parent_bytes] = std::move(open_.back());
-      open_.pop_back();
-      // The walk is depth-first, so the last path begins with that of the parent.
-      path_.resize(parent_bytes);
-      absl::StrAppend(&path_, path_.empty() ? "" : "/", pair[pair[0].oid.empty() ? 1 : 0].name);
-      REPOTXN_RETURN_IF_ERROR(Visit(pair));
-      if (entries_ <= limits_.entries && bytes_ <= limits_.bytes) continue;
-      return absl::ResourceExhaustedError(absl::StrCat(
-          "the ", limits_.what, " is too large: expected at most ", limits_.entries,
-          " files and directories of ", limits_.bytes >> 20, " MiB; ask for a path, or clone"));
-    }
-    return absl::OkStatus();
-  }
-
- private:
-  absl::Status Visit(const Pair& pair) {
-    std::array<ObjectId, 2> trees;
-    for (size_t side = 0; side < pair.size(); ++side) {
-      const objects::TreeEntry& entry = pair[side];
-      if (entry.oid.empty()) continue;
-      // The name may be a whole path. Git takes attributes from a blob of any mode.
-      const bool has_attributes =
-          attributes_ != nullptr && absl::EndsWith(entry.name, ".gitattributes");
-      if (has_attributes) attributes_->emplace(entry.oid, 0);
-      if (entry.mode == objects::EntryMode::kSubmodule) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
-                               objects::MustExist(reader_.Info(entry.oid)));
-      bytes_ += info.size;
-      if (large_ != nullptr && info.type == objects::ObjectType::kBlob &&
-          info.size > kLargeFileBytes) {
-        if (path_.size() > PATH_MAX)
-          return absl::ResourceExhaustedError(absl::StrCat(
-              "the path of a large file is too long: expected at most ", PATH_MAX, " bytes"));
-        large_->push_back({path_, entry.oid, info.size});
-      }
-      if (has_attributes) (*attributes_)[entry.oid] = info.size;
-      if (entry.mode == objects::EntryMode::kDirectory) trees[side] = entry.oid;
-    }
-    const auto add = [&](const std::array<objects::RawTreeEntry, 2>& entries) {
-      if (objects::IsSameEntry(entries[0], entries[1])) return true;
-      const auto copy = [](const objects::RawTreeEntry& raw) -> objects::TreeEntry {
-        return {std::string(raw.name), objects::EntryMode{raw.standard_mode()}, IdOfEntry(raw)};
-      };
-      open_.emplace_back(Pair{copy(entries[0]), copy(entries[1])}, path_.size());
-      return ++entries_ <= limits_.entries;
-    };
-    protocol::LookupSource source(&reader_.lookup());
-    return objects::ZipTrees(source, trees, add).status();
-  }
-
-  objects::CachedReader reader_;
-  const ChangeLimits& limits_;
-  std::vector<LargeFile>* const large_;
-  AttributeFiles* const attributes_;
-  std::vector<std::pair<Pair, size_t>> open_;  // Each with the length of its parent's path.
-  std::string path_;
-  int64_t entries_ = 0;
-  int64_t bytes_ = 0;
-};
-
-}  // namespace
 
 absl::StatusOr<ShownContent> ShownContent::Open(const Matched& matched,
                                                 txn::Transaction& transaction) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
+  return Open(matched, transaction, id);
+}
+
+absl::StatusOr<ShownContent> ShownContent::OpenSource(
+    const std::optional<std::string>& path) const {
+  if (!path) return *this;
+  const absl::StatusOr<txn::RepositoryPath> parsed = txn::RepositoryPath::Parse(*path);
+  if (!parsed.ok()) return objects::WithDetail(parsed.status(), "field", "source");
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenSame(*matched_, *transaction_, *parsed));
+  REPOTXN_ASSIGN_OR_RETURN(ShownContent source, Open(*matched_, *transaction_, id));
+  REPOTXN_RETURN_IF_ERROR(source.fetchable());
+  return source;
+}
+
+absl::StatusOr<ShownContent> ShownContent::Open(const Matched& matched,
+                                                txn::Transaction& transaction,
+                                                const RepositoryId& id) {
   ShownContent shown(&matched, &transaction);
-  REPOTXN_ASSIGN_OR_RETURN(shown.id_, OpenOwner(matched, transaction));
+  shown.id_ = id;
   REPOTXN_ASSIGN_OR_RETURN(shown.git_, txn::StoredObjects::Of(transaction, shown.id_));
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(transaction, shown.id_));
@@ -193,19 +134,33 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
   return std::move(run.output);
 }
 
-absl::Status ShownContent::CheckChanges(const ObjectId& from, const ObjectId& to,
-                                        const std::string& path, const ChangeLimits& limits,
-                                        std::vector<LargeFile>* large,
-                                        AttributeFiles* attributes) const {
-  ChangeCount::Pair roots;
-  for (size_t side = 0; side < roots.size(); ++side) {
-    absl::StatusOr<objects::TreeEntry> entry = git_->FindPath(side == 0 ? from : to, path);
-    if (absl::IsNotFound(entry.status())) continue;
-    REPOTXN_ASSIGN_OR_RETURN(roots[side], std::move(entry));
-    roots[side].name = path;
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, git_->Lookup());
-  return ChangeCount(lookup, limits, large, attributes).Run(roots);
+absl::Status ShownContent::CheckFiles(const ObjectId& commit, const std::string& path,
+                                      const objects::ChangeLimits& limits,
+                                      std::vector<LargeFile>* large,
+                                      AttributeFiles* attributes) const {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry root, git_->FindPath(commit, ""));
+  return git_->ReadWith([&](objects::ObjectSource& source) {
+    objects::TreeDiff diff(&source, limits);
+    const auto count = [&](const std::string& at,
+                           const objects::TreeDiff::Pair& pair) -> absl::Status {
+      const objects::RawTreeEntry& entry = pair[1];
+      const ObjectId oid = IdOfEntry(entry);
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t size, entry.is_blob() ? diff.CountBlob(oid) : 0);
+      // The name may be a whole path. Git takes attributes from a blob of any mode.
+      if (absl::EndsWith(entry.name, ".gitattributes")) {
+        int64_t& known = (*attributes)[oid];
+        known = std::max(known, size);
+      }
+      if (large == nullptr || size <= kLargeFileBytes) return absl::OkStatus();
+      if (at.size() > PATH_MAX) {
+        return absl::ResourceExhaustedError(absl::StrCat(
+            "the path of a large file is too long: expected at most ", PATH_MAX, " bytes"));
+      }
+      large->push_back({at, oid, size});
+      return absl::OkStatus();
+    };
+    return diff.Run({ObjectId(), root.oid}, path, count);
+  });
 }
 
 absl::Status WithSizeCode(absl::Status status) {

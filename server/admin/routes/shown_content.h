@@ -6,22 +6,17 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "objects/read/tree_diff.h"
 #include "server/admin/routes/routes.h"
 #include "txn/git_operations.h"
 #include "txn/stored_objects.h"
 
 namespace repotxn::admin {
-
-// How much two trees may differ. `what` names the answer in the error.
-struct ChangeLimits {
-  const char* what;
-  int64_t entries;
-  int64_t bytes;
-};
 
 inline constexpr int64_t kLargeFileBytes = 32 << 20;
 
@@ -31,13 +26,16 @@ struct LargeFile {
   int64_t size;
 };
 
-// The sizes of the entries named .gitattributes. That of a submodule is zero.
+// The sizes of the entries named .gitattributes. That of a submodule or directory is zero.
 using AttributeFiles = std::map<ObjectId, int64_t>;
 
 class ShownContent {
  public:
   // Opens matched.owner. Both arguments must outlive the result.
   static absl::StatusOr<ShownContent> Open(const Matched& matched, txn::Transaction& transaction);
+  // The repository at `path` in the same transaction, or without a path this one. kPermissionDenied
+  // unless the caller could fetch the other one.
+  absl::StatusOr<ShownContent> OpenSource(const std::optional<std::string>& path) const;
 
   const RepositoryId& id() const { return id_; }
   txn::Transaction& transaction() const { return *transaction_; }
@@ -57,14 +55,16 @@ class ShownContent {
   absl::StatusOr<std::string> RunGit(std::vector<std::string> arguments, const std::string& path,
                                      txn::GitOptions options) const;
 
-  // kResourceExhausted if two stored commits or trees differ at `path` by more than `limits`. A few
-  // small objects can describe billions of files, which Git would try to list. The files above
-  // kLargeFileBytes are added to `large`, and the .gitattributes files to `attributes`.
-  absl::Status CheckChanges(const ObjectId& from, const ObjectId& to, const std::string& path,
-                            const ChangeLimits& limits, std::vector<LargeFile>* large = nullptr,
-                            AttributeFiles* attributes = nullptr) const;
+  // kOutOfRange if a stored commit has more at `path` than `limits` allow. The files above
+  // kLargeFileBytes are added to `large` unless that is null, and the .gitattributes files to
+  // `attributes`.
+  absl::Status CheckFiles(const ObjectId& commit, const std::string& path,
+                          const objects::ChangeLimits& limits, std::vector<LargeFile>* large,
+                          AttributeFiles* attributes) const;
 
  private:
+  static absl::StatusOr<ShownContent> Open(const Matched& matched, txn::Transaction& transaction,
+                                           const RepositoryId& id);
   // False, below admin, for a symbolic ref that leads to a hidden one.
   absl::StatusOr<bool> IsShown(const refs::RefName& name) const;
   ShownContent(const Matched* matched, txn::Transaction* transaction)

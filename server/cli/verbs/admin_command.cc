@@ -25,11 +25,13 @@ absl::StatusOr<Reply> SendPages(VerbContext& context, const AdminVerb& verb, adm
   if (limit != call.query.end() && !absl::SimpleAtoi(limit->second, &left)) left = 0;
   const bool is_bounded = left > 0;
   Reply all;
+  for (const std::string& field : verb.output.repeated) all.body[field] = Json();
   all.body[verb.output.list] = Json::array();
   while (true) {
     call.query["limit"] = absl::StrCat(is_bounded ? std::min(left, kPageMax) : kPageMax);
     REPOTXN_ASSIGN_OR_RETURN(Reply page, context.Send(call));
     if (!page.ok()) return page;
+    for (const std::string& field : verb.output.repeated) all.body[field] = page.body.at(field);
     for (Json& item : page.body[verb.output.list]) all.body[verb.output.list].push_back(std::move(item));
     left -= static_cast<int>(page.body[verb.output.list].size());
     if (!page.body.contains("next") || (is_bounded && left <= 0)) {

@@ -84,6 +84,8 @@ struct VerbOutput {
   void (*write)(const admin::Json& body, std::ostream& out) = nullptr;
   // If set, its text is printed for people before the answer.
   std::string (*heading)(const admin::Json& body) = nullptr;
+  // Fields that every page repeats, and that the joined answer has too.
+  std::vector<std::string> repeated = {};
 };
 
 // Which of --store and --server a verb needs.

@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -18,6 +19,7 @@
 #include "storage/os/standard_streams.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "storage/text/text_file.h"
 
 namespace repotxn::cli {
 namespace {
@@ -57,6 +59,14 @@ void WriteCommitLines(const Json& body, std::ostream& out) {
   }
 }
 
+void WriteComparison(const Json& body, std::ostream& out) {
+  const Json& base = body.at("merge_base");
+  out << PrintableValue(body.at("ahead")) << " ahead, " << PrintableValue(body.at("behind"))
+      << " behind, " << (base.is_null() ? "no merge base" : "merge base " + PrintableValue(base))
+      << "\n";
+  WriteCommitLines(body, out);
+}
+
 absl::StatusOr<admin::Call> DiffCall(const AdminArguments& arguments) {
   const VerbCall diff("GET", "repositories/$1/-/diff",
                       {{"path", "$2"}, {"from", "--from"}, {"to", "--rev"}});
@@ -75,7 +85,7 @@ void WriteDiff(const Json& body, std::ostream& out) {
 // The fields that the options of a commit or merge give.
 absl::StatusOr<Json> BranchFields(const AdminArguments& arguments) {
   Json body = Json::object();
-  for (const char* const name : {"message", "start", "method"}) {
+  for (const char* const name : {"message", "start", "method", "source"}) {
     if (arguments.options.contains(name)) body.update(BytesField(name, arguments.Option(name)));
   }
   if (arguments.options.contains("old")) body["expected"] = arguments.Option("old");
@@ -90,6 +100,12 @@ absl::StatusOr<Json> BranchFields(const AdminArguments& arguments) {
   return body;
 }
 
+// Base64 is shorter than hexadecimal digits, and than the escapes of control characters.
+void SetContent(const std::string& content, Json& change) {
+  const bool is_text = storage::IsUtf8(content) && !absl::StrContains(content, '\0');
+  change[is_text ? "content" : "content_base64"] = is_text ? content : absl::Base64Escape(content);
+}
+
 // A file that has the same path here and in the commit gets its kind too, as from `git add`.
 absl::Status AddLocalFile(const std::string& path, Json& change) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, storage::StorePath::Parse(path));
@@ -98,7 +114,7 @@ absl::Status AddLocalFile(const std::string& path, Json& change) {
   const bool is_link = info.kind == storage::FileKind::kSymlink;
   REPOTXN_ASSIGN_OR_RETURN(const std::string content,
                            is_link ? here->ReadLink(file) : ReadLocalFile(path));
-  change.update(BytesField("content", content));
+  SetContent(content, change);
   change["mode"] = is_link ? "120000" : (info.mode & 0100) != 0 ? "100755" : "100644";
   return absl::OkStatus();
 }
@@ -109,12 +125,20 @@ size_t SignOfCopy(absl::string_view operand) {
   return marked != absl::string_view::npos ? marked : operand.find('=');
 }
 
+// The length of the word and colon that begin a change without content, or zero.
+size_t KindOfChangeBytes(absl::string_view operand) {
+  for (const absl::string_view kind : {"move:", "mode:", "submodule:"}) {
+    if (absl::StartsWith(operand, kind) && absl::StrContains(operand, '=')) return kind.size();
+  }
+  return absl::StartsWith(operand, "delete:") ? operand.find(':') + 1 : 0;
+}
+
 // Whether the whole operand names a local file, whose name may look like another kind of change.
 absl::StatusOr<bool> NamesLocalFile(const std::string& operand) {
   if (!storage::HostPathExists(operand)) return false;
   std::string other;
-  if (absl::string_view path = operand; absl::ConsumePrefix(&path, "delete:")) {
-    other = absl::StrCat("delete:./", path);
+  if (const size_t kind = KindOfChangeBytes(operand); kind > 0) {
+    other = absl::StrCat(operand.substr(0, kind), "./", operand.substr(kind));
   } else if (const size_t sign = SignOfCopy(operand);
              sign != operand.npos && !operand.starts_with("./") &&
              storage::HostPathExists(operand.substr(sign + 1))) {
@@ -125,9 +149,27 @@ absl::StatusOr<bool> NamesLocalFile(const std::string& operand) {
                                                  operand, " to add that file, or else ", other));
 }
 
+// For move:FILE=NEW-FILE, mode:FILE=MODE and submodule:FILE=ID.
+absl::StatusOr<Json> ChangeWithoutContent(absl::string_view kind, absl::string_view rest) {
+  const bool is_move = kind == "move";
+  const size_t sign =
+      is_move ? rest.find(absl::StrContains(rest, "=./") ? "=./" : "=") : rest.rfind('=');
+  if (is_move && !absl::StrContains(rest, "=./") && sign != rest.rfind('=')) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("ambiguous change move:", rest, ": expected ./ before the new name"));
+  }
+  const std::string path(absl::StripPrefix(rest.substr(0, sign), "./"));
+  const std::string value(absl::StripPrefix(rest.substr(sign + 1), "./"));
+  Json change = BytesField("path", is_move ? value : path);
+  change.update(is_move ? BytesField("from", path) : BytesField(std::string(kind), value));
+  return change;
+}
+
 absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
   REPOTXN_ASSIGN_OR_RETURN(const bool is_file, NamesLocalFile(std::string(operand)));
   const bool is_deletion = absl::ConsumePrefix(&operand, "delete:");
+  if (const size_t kind = KindOfChangeBytes(operand); kind > 0 && !is_deletion)
+    return ChangeWithoutContent(operand.substr(0, kind - 1), operand.substr(kind));
   const size_t sign = is_file || is_deletion ? absl::string_view::npos : SignOfCopy(operand);
   const std::string path(absl::StripPrefix(operand.substr(0, sign), "./"));
   Json change = BytesField("path", path);
@@ -136,7 +178,7 @@ absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
   } else if (sign != absl::string_view::npos) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string content,
                              ReadLocalFile(std::string(operand.substr(sign + 1))));
-    change.update(BytesField("content", content));
+    SetContent(content, change);
   } else if (const absl::Status added = AddLocalFile(path, change); !added.ok()) {
     return absl::InvalidArgumentError(
         absl::StrCat("cannot add ", path, " (", added.message(),
@@ -146,7 +188,9 @@ absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
 }
 
 void WarnOfLineEnds(const Json& change, std::ostream& err) {
-  const std::string content = BytesOfField(change, "content");
+  std::string content = change.value("content", "");
+  if (change.contains("content_base64"))
+    absl::Base64Unescape(change.value("content_base64", ""), &content);
   if (!absl::StrContains(content, "\r\n") || absl::StrContains(content, '\0')) return;
   err << "warning: " << Printable(BytesOfField(change, "path"))
       << " keeps its CRLF line ends; if it has the attribute `text`, clones will show it as "
@@ -171,6 +215,13 @@ absl::StatusOr<std::string> MergeBody(VerbContext& context) {
   REPOTXN_ASSIGN_OR_RETURN(Json body, BranchFields(arguments));
   body.update(BytesField("from", arguments.Operand(1)));
   body.update(BytesField("into", arguments.Operand(2)));
+  if (arguments.options.contains("dry-run")) body["dry_run"] = true;
+  if (arguments.options.contains("parent")) {
+    int parent = 0;
+    if (!absl::SimpleAtoi(arguments.Option("parent"), &parent))
+      return absl::InvalidArgumentError("invalid value for --parent: expected a number, such as 1");
+    body["parent"] = parent;
+  }
   return admin::JsonText(body);
 }
 
@@ -190,7 +241,7 @@ void WritePushDetails(Json& body, std::ostream& err) {
     const std::string path = item.get<std::string>();
     err << "conflict: " << Printable(is_hex ? absl::HexStringToBytes(path) : path) << "\n";
   }
-  for (const char* const kind : {"operation", "precondition"}) {
+  for (const char* const kind : {"operation", "precondition", "stopped_at"}) {
     if (body.contains(kind)) body["error"]["detail"][kind] = body[kind];
   }
 }
@@ -204,7 +255,7 @@ Outcome RunPushVerb(VerbContext& context) {
     if (call.body.size() > admin::kBodyBytesMax) {
       return absl::InvalidArgumentError(
           absl::StrCat("the request is too large: expected at most ", admin::kBodyBytesMax,
-                       " bytes, where binary content counts twice; push it with Git"));
+                       " bytes, where binary content counts a third more; push it with Git"));
     }
     REPOTXN_ASSIGN_OR_RETURN(admin::Reply reply, context.Send(std::move(call)));
     if (!context.command().json) WritePushDetails(reply.body, context.err());
@@ -240,6 +291,18 @@ VerbGroup ContentVerbs() {
         {"rev", "limit"}},
        {"GET", "repositories/$1/-/log", page},
        {.list = "commits", .page = "after", .write = WriteCommitLines}},
+      {{{"content", "compare"},
+        "count how far TO is ahead of FROM and behind it, and list its new commits",
+        {"PATH", "FROM", "TO"},
+        3,
+        {"source", "limit"}},
+       {"GET",
+        "repositories/$1/-/compare",
+        {{"from", "$2"}, {"to", "$3"}, {"source", "--source"}, {"limit", "--limit"}}},
+       {.list = "commits",
+        .page = "after",
+        .write = WriteComparison,
+        .repeated = {"from", "to", "merge_base", "ahead", "behind"}}},
       {{{"content", "diff"},
         "print the changes of a commit, or those since --from",
         {"PATH", "FILE"},
@@ -259,7 +322,8 @@ VerbGroup ContentVerbs() {
        kEither,
        RunContentDownload},
       {{{"content", "commit"},
-        "commit to a branch; a CHANGE is FILE, FILE=LOCAL-FILE or delete:FILE",
+        "commit to a branch; a CHANGE is FILE, FILE=LOCAL-FILE, delete:FILE, move:FILE=NEW-FILE, "
+        "mode:FILE=MODE or submodule:FILE=ID",
         {"PATH", "BRANCH", "CHANGE..."},
         3,
         {"message", "author", "start", "old", "request-id"}},
@@ -271,7 +335,7 @@ VerbGroup ContentVerbs() {
         "merge the revision FROM into the branch INTO",
         {"PATH", "FROM", "INTO"},
         3,
-        {"method", "message", "author", "old", "request-id"}},
+        {"source", "method", "parent", "message", "author", "old", "dry-run", "request-id"}},
        {"POST", "repositories/$1/-/merge"},
        {},
        kEither,
@@ -286,16 +350,19 @@ VerbGroup ContentVerbs() {
        kEither,
        RunPushVerb<BatchBody>},
   };
-  return {std::move(verbs),
-          {{"rev", "REVISION", "a branch, tag or full commit id, with any ~N or ^N (HEAD)"},
-           {"from", "REVISION", "compare with this commit (the first parent)"},
-           {"no-patch", "", "only list the changed files"},
-           {"format", "tar|tar.gz|zip", "the kind of archive (tar)"},
-           {"prefix", "DIRECTORY", "put the files into this directory"},
-           {"message", "TEXT", "the commit message"},
-           {"author", "IDENTITY", "the author and committer, as 'NAME <EMAIL>'"},
-           {"start", "REVISION", "where the branch begins if it does not exist"},
-           {"method", "METHOD", "merge, squash or fast-forward (merge)"}}};
+  return {
+      std::move(verbs),
+      {{"rev", "REVISION", "a branch, tag or full commit id, with any ~N or ^N (HEAD)"},
+       {"from", "REVISION", "compare with this commit (the first parent)"},
+       {"no-patch", "", "only list the changed files"},
+       {"format", "tar|tar.gz|zip", "the kind of archive (tar)"},
+       {"prefix", "DIRECTORY", "put the files into this directory"},
+       {"message", "TEXT", "the commit message"},
+       {"author", "IDENTITY", "the author and committer, as 'NAME <EMAIL>'"},
+       {"start", "REVISION", "where the branch begins if it does not exist"},
+       {"source", "SOURCE-PATH", "the repository that has the new commits, such as a fork"},
+       {"parent", "N", "the parent of a merge that is picked or reverted, usually 1"},
+       {"method", "METHOD", "merge, squash, fast-forward, rebase, cherry-pick or revert (merge)"}}};
 }
 
 }  // namespace repotxn::cli

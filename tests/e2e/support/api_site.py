@@ -25,11 +25,13 @@ def commit_operation(name, files, **more):
 class Site:
     def __init__(self, url, base, env, binary_dir):
         self.url, self.base, self.env, self.binary_dir = url, base, env | ANN_IN_GIT, binary_dir
+        self.token = None
 
     def call(self, method, path, body=None, status=(200, 201), key=None, query=()):
         connection = http.client.HTTPConnection(self.url.removeprefix("http://"), timeout=120)
+        headers = {"Idempotency-Key": key, "Authorization": self.token and f"Bearer {self.token}"}
         connection.request(method, f"/api/{path}?{urllib.parse.urlencode(query)}",
-                           None if body is None else json.dumps(body), {"Idempotency-Key": key} if key else {})
+                           None if body is None else json.dumps(body), {k: v for k, v in headers.items() if v})
         response = connection.getresponse()
         content = response.read()
         connection.close()
@@ -65,8 +67,8 @@ class Repository:
     def commit(self, files, status=201, key=None, **more):
         return self.call("POST", "commits", commit_body(files, **more), status, key)
 
-    def merge(self, source, into="main", status=200, **more):
-        return self.call("POST", "merge", {"from": source, "into": into, **more}, status)
+    def merge(self, revision, into="main", status=200, **more):
+        return self.call("POST", "merge", {"from": revision, "into": into, **more}, status)
 
     def tip(self, branch="main"):
         return self.get(f"refs/heads/{branch}")["value"]
