@@ -88,15 +88,23 @@ refs::RefValue Input::RefValue(const char* name, const repotxn_ref_value& value)
   return refs::RefValue::Symbolic(*std::move(target));
 }
 
+std::vector<ObjectId> Input::Oids(const char* name, repotxn_oids oids) {
+  std::vector<ObjectId> ids;
+  for (const repotxn_oid& item : Array(name, oids.items, oids.count))
+    ids.push_back(Oid(name, item));
+  return ids;
+}
+
+objects::Identity Input::Identity(const repotxn_identity& who) {
+  objects::Identity identity{Text("name", who.name), Text("email", who.email), who.time};
+  if (who.timezone.length > 0) identity.timezone = Text("timezone", who.timezone);
+  return identity;
+}
+
 std::pair<objects::Identity, objects::Identity> Input::Identities(
     const repotxn_identity& author, const repotxn_identity& committer) {
-  const auto convert = [this](const repotxn_identity& who) {
-    objects::Identity identity{Text("name", who.name), Text("email", who.email), who.time};
-    if (who.timezone.length > 0) identity.timezone = Text("timezone", who.timezone);
-    return identity;
-  };
   const bool has_committer = committer.name.length > 0 || committer.email.length > 0;
-  return {convert(author), convert(has_committer ? committer : author)};
+  return {Identity(author), Identity(has_committer ? committer : author)};
 }
 
 ObjectFormat Input::ObjectFormatOf(int32_t format) {

@@ -76,6 +76,8 @@ class Input {
   std::string Text(const char* name, repotxn_bytes bytes);
   std::vector<std::string> Strings(const char* name, repotxn_strings strings);
   ObjectId Oid(const char* name, const repotxn_oid& oid);
+  std::vector<ObjectId> Oids(const char* name, repotxn_oids oids);
+  objects::Identity Identity(const repotxn_identity& who);
   refs::RefValue RefValue(const char* name, const repotxn_ref_value& value);
   // The author and the committer.
   std::pair<objects::Identity, objects::Identity> Identities(const repotxn_identity& author,

@@ -29,6 +29,17 @@ absl::StatusOr<T> ReadWith(absl::StatusOr<T> (Objects::*read)(const ObjectId&), 
   return (git->*read)(id);
 }
 
+// The objects of the repository, once the arguments that `in` has converted are known to be good.
+absl::StatusOr<txn::RepositoryObjects*> ObjectsAfter(const Input& in, repotxn_tx* tx,
+                                                     const repotxn_id& repository) {
+  REPOTXN_RETURN_IF_ERROR(in.status());
+  return tx->transaction.Objects(RepositoryOf(repository));
+}
+
+repotxn_identity IdentityOut(Output& out, const objects::Identity& who) {
+  return {out.Bytes(who.name), out.Bytes(who.email), who.time, out.Bytes(who.timezone)};
+}
+
 objects::TreeEdit EditOf(Input& in, const repotxn_edit& given) {
   // Someone who means to change only the mode must not empty the file.
   const bool has_source = given.content.data != nullptr || given.oid.hex[0] != 0;
@@ -52,6 +63,18 @@ extern "C" repotxn_error* repotxn_resolve(repotxn_tx* tx, repotxn_id repository,
   return Call({{"tx", tx}, {"revision", revision}, {"oid", oid}}, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
     return Deliver(git->Resolve(View(revision)), oid);
+  });
+}
+
+extern "C" repotxn_error* repotxn_object_info(repotxn_tx* tx, repotxn_id repository,
+                                              const repotxn_oid* oid, int32_t* type,
+                                              int64_t* size) {
+  return Call({{"tx", tx}, {"oid", oid}, {"type", type}, {"size", size}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto info,
+                             ReadWith(&txn::RepositoryObjects::Info, tx, repository, *oid));
+    *type = static_cast<int32_t>(info.type);
+    *size = info.size;
+    return absl::OkStatus();
   });
 }
 
@@ -105,12 +128,10 @@ extern "C" repotxn_error* repotxn_commit_read(repotxn_tx* tx, repotxn_id reposit
     REPOTXN_ASSIGN_OR_RETURN(const auto found,
                              ReadWith(&txn::RepositoryObjects::ReadCommit, tx, repository, *oid));
     Output out;
-    const auto identity = [&](const objects::Identity& who) -> repotxn_identity {
-      return {out.Bytes(who.name), out.Bytes(who.email), who.time, out.Bytes(who.timezone)};
-    };
-    *commit = out.Release(repotxn_commit{sizeof(repotxn_commit), ToC(found.tree),
-                                         out.Oids(found.parents), identity(found.author),
-                                         identity(found.committer), out.Bytes(found.message)});
+    *commit =
+        out.Release(repotxn_commit{sizeof(repotxn_commit), ToC(found.tree), out.Oids(found.parents),
+                                   IdentityOut(out, found.author),
+                                   IdentityOut(out, found.committer), out.Bytes(found.message)});
     return absl::OkStatus();
   });
 }
@@ -123,11 +144,8 @@ extern "C" repotxn_error* repotxn_commit_write(repotxn_tx* tx, repotxn_id reposi
     objects::Commit fields{.tree = in.Oid("tree", given.tree),
                            .message = in.Text("message", given.message)};
     std::tie(fields.author, fields.committer) = in.Identities(given.author, given.committer);
-    for (const auto& parent : in.Array("parents", given.parents.items, given.parents.count)) {
-      fields.parents.push_back(in.Oid("parent", parent));
-    }
-    REPOTXN_RETURN_IF_ERROR(in.status());
-    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    fields.parents = in.Oids("parents", given.parents);
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
     return Deliver(git->WriteCommit(fields), oid);
   });
 }
@@ -142,15 +160,126 @@ extern "C" repotxn_error* repotxn_commit_log(repotxn_tx* tx, repotxn_id reposito
     const auto given = in.Sized("options", options);
     objects::LogOptions how{.path = in.Text("path", given.path),
                             .follows_first_parent = given.follows_first_parent,
-                            .skip = given.skip};
+                            .skip = given.skip,
+                            .exclude = in.Oids("exclude", given.exclude)};
     if (given.limit != 0) how.limit = given.limit;
     if (given.visits_max != 0) how.visits_max = given.visits_max;
-    REPOTXN_RETURN_IF_ERROR(in.status());
-    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> listed, git->Log(start, how));
     Output out;
     *commits = out.Release(out.Oids(listed));
     return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_commit_is_ancestor(repotxn_tx* tx, repotxn_id repository,
+                                                     const repotxn_oid* ancestor,
+                                                     const repotxn_oid* descendant,
+                                                     bool* is_ancestor) {
+  const auto body = [&]() -> absl::Status {
+    Input in;
+    const ObjectId older = in.Oid("ancestor", *ancestor), newer = in.Oid("descendant", *descendant);
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
+    return Deliver(git->IsAncestor(older, newer), is_ancestor);
+  };
+  return Call({{"tx", tx},
+               {"ancestor", ancestor},
+               {"descendant", descendant},
+               {"is_ancestor", is_ancestor}},
+              body);
+}
+
+extern "C" repotxn_error* repotxn_commit_ahead_behind(repotxn_tx* tx, repotxn_id repository,
+                                                      const repotxn_oid* tip,
+                                                      const repotxn_oid* base, int64_t limit,
+                                                      repotxn_ahead_behind* counts) {
+  return Call(
+      {{"tx", tx}, {"tip", tip}, {"base", base}, {"counts", counts}}, [&]() -> absl::Status {
+        Input in;
+        const ObjectId one = in.Oid("tip", *tip), other = in.Oid("base", *base);
+        REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
+        REPOTXN_ASSIGN_OR_RETURN(const auto found,
+                                 git->CountAheadBehind(one, other, limit != 0 ? limit : INT64_MAX));
+        *counts = {found.ahead, found.behind};
+        return absl::OkStatus();
+      });
+}
+
+extern "C" repotxn_error* repotxn_tag_read(repotxn_tx* tx, repotxn_id repository,
+                                           const repotxn_oid* oid, repotxn_tag** tag) {
+  return Call({{"tx", tx}, {"oid", oid}, {"tag", tag}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto found,
+                             ReadWith(&txn::RepositoryObjects::ReadTag, tx, repository, *oid));
+    Output out;
+    *tag = out.Release(repotxn_tag{sizeof(repotxn_tag), ToC(found.target),
+                                   static_cast<int32_t>(found.target_type), out.Bytes(found.name),
+                                   IdentityOut(out, found.tagger.value_or(objects::Identity())),
+                                   out.Bytes(found.message)});
+    return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_tag_write(repotxn_tx* tx, repotxn_id repository,
+                                            const repotxn_tag* tag, repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"tag", tag}, {"oid", oid}}, [&]() -> absl::Status {
+    Input in;
+    const auto given = in.Sized("tag", tag);
+    const bool is_type = in.Expect(given.target_type >= 0 && given.target_type <= REPOTXN_TAG,
+                                   "type", "a commit, tree, blob or tag");
+    objects::Tag fields{in.Oid("target", given.target),
+                        static_cast<objects::ObjectType>(is_type ? given.target_type : 0),
+                        in.Text("name", given.name), in.Identity(given.tagger),
+                        in.Text("message", given.message)};
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
+    if (given.target_type == 0) {
+      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo target, git->Info(fields.target));
+      fields.target_type = target.type;
+    }
+    return Deliver(git->WriteTag(fields), oid);
+  });
+}
+
+extern "C" repotxn_error* repotxn_path_find(repotxn_tx* tx, repotxn_id repository,
+                                            const repotxn_oid* root, repotxn_bytes path,
+                                            repotxn_tree_entry** entry) {
+  return Call(
+      {{"tx", tx}, {"root", root}, {"path", path}, {"entry", entry}}, [&]() -> absl::Status {
+        Input in;
+        const ObjectId start = in.Oid("root", *root);
+        REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
+        REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry found, git->FindPath(start, View(path)));
+        Output out;
+        *entry = out.Release(repotxn_tree_entry{out.Bytes(found.name),
+                                                static_cast<uint32_t>(found.mode), ToC(found.oid)});
+        return absl::OkStatus();
+      });
+}
+
+extern "C" repotxn_error* repotxn_path_read(repotxn_tx* tx, repotxn_id repository,
+                                            const repotxn_oid* root, repotxn_bytes path,
+                                            repotxn_bytes** content) {
+  return Call({{"tx", tx}, {"root", root}, {"path", path}, {"content", content}},
+              [&]() -> absl::Status {
+                Input in;
+                const ObjectId start = in.Oid("root", *root);
+                REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
+                REPOTXN_ASSIGN_OR_RETURN(std::string found, git->ReadPath(start, View(path)));
+                Output out;
+                *content = out.Release(out.Hold(objects::ShareBytes(std::move(found))));
+                return absl::OkStatus();
+              });
+}
+
+extern "C" repotxn_error* repotxn_tree_write(repotxn_tx* tx, repotxn_id repository,
+                                             repotxn_tree tree, repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"oid", oid}}, [&]() -> absl::Status {
+    Input in;
+    std::vector<objects::TreeEntry> entries;
+    for (const repotxn_tree_entry& entry : in.Array("tree", tree.items, tree.count))
+      entries.push_back(
+          {in.Text("name", entry.name), objects::EntryMode{entry.mode}, in.Oid("oid", entry.oid)});
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
+    return Deliver(git->WriteTree(std::move(entries)), oid);
   });
 }
 
@@ -181,8 +310,7 @@ extern "C" repotxn_error* repotxn_tree_edit(repotxn_tx* tx, repotxn_id repositor
     const ObjectId root = base != nullptr ? in.Oid("base", *base) : ObjectId();
     std::vector<objects::TreeEdit> changes;
     for (const auto& edit : in.Array("edits", edits, count)) changes.push_back(EditOf(in, edit));
-    REPOTXN_RETURN_IF_ERROR(in.status());
-    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, ObjectsAfter(in, tx, repository));
     return Deliver(git->EditTree(root, changes), oid);
   });
 }

@@ -3,6 +3,7 @@
 #include "bindings/c/handles.h"
 #include "bindings/c/results.h"
 #include "storage/status_macros.h"
+#include "txn/quota.h"
 
 namespace repotxn::capi {
 namespace {
@@ -68,6 +69,15 @@ extern "C" repotxn_error* repotxn_repository_describe(repotxn_tx* tx, repotxn_id
     REPOTXN_ASSIGN_OR_RETURN(const auto info, tx->transaction.Describe(RepositoryOf(id)));
     Output out;
     *repository = out.Release(Describe(out, info));
+    return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_repository_size(repotxn_tx* tx, repotxn_id id,
+                                                  repotxn_size* size) {
+  return Call({{"tx", tx}, {"size", size}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto found, txn::ReadSize(tx->transaction, RepositoryOf(id)));
+    *size = {found.own_bytes, found.borrowed_bytes};
     return absl::OkStatus();
   });
 }

@@ -85,11 +85,16 @@ repotxn_oid ToC(const ObjectId& oid);
 repotxn_outcome ToC(const txn::CommitResult& result);
 inline repotxn_bytes Borrow(absl::string_view bytes) { return {bytes.data(), bytes.size()}; }
 
-// Stores an id in `*result`, or returns the error.
-template <typename Id, typename Result>
-absl::Status Deliver(const absl::StatusOr<Id>& id, Result* result) {
-  if (id.ok()) *result = ToC(*id);
-  return id.status();
+// Stores an id or a number in `*result`, or returns the error.
+template <typename Value, typename Result>
+absl::Status Deliver(const absl::StatusOr<Value>& value, Result* result) {
+  if (!value.ok()) return value.status();
+  if constexpr (std::is_same_v<Value, Result>) {
+    *result = *value;
+  } else {
+    *result = ToC(*value);
+  }
+  return absl::OkStatus();
 }
 
 // Null for OK.

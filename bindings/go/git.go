@@ -25,12 +25,31 @@ type MergeOptions struct {
 	Author, Committer Identity
 	Message           string
 	OnlyCheck         bool // Stages nothing, and returns "" in place of a new commit.
+
+	AllowUnrelated bool // Merges histories that have no common ancestor.
+}
+
+// RebaseOptions configure a rebase. New commits need a committer.
+type RebaseOptions struct {
+	Committer Identity
+	Upstream  ObjectID // The commits that this one reaches are left out. By default, those of onto.
+	OnlyCheck bool
+}
+
+// CherryPickOptions configure a cherry-pick or a revert. The new commit needs a committer.
+type CherryPickOptions struct {
+	Revert    bool // Undoes the commit. The committer is then the author too.
+	Parent    int  // A merge needs it: 1 is the branch that was merged into.
+	Committer Identity
+	Message   string // By default that of the commit, or for a revert the one that Git proposes.
+	OnlyCheck bool
 }
 
 // A MergeError tells why two commits cannot be merged. It matches ErrFailedPrecondition.
 type MergeError struct {
 	Conflicts                 []string // Paths.
 	NotFastForward, Unrelated bool
+	StoppedAt                 ObjectID // In a rebase or cherry-pick, the commit that did not apply.
 }
 
 func (e *MergeError) Error() string {
@@ -50,8 +69,7 @@ func (e *MergeError) Unwrap() error { return ErrFailedPrecondition }
 // up to date, or a *MergeError.
 func (r *Repository) Merge(ours, theirs ObjectID, options *MergeOptions) (ObjectID, error) {
 	o := orZero(options)
-	var result *C.repotxn_merge_result
-	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
+	return r.merge(func(a *arena, tx *C.repotxn_tx, result **C.repotxn_merge_result) *C.repotxn_error {
 		how := C.repotxn_merge_options{
 			size:        C.sizeof_repotxn_merge_options,
 			method:      C.int32_t(o.Method),
@@ -59,18 +77,46 @@ func (r *Repository) Merge(ours, theirs ObjectID, options *MergeOptions) (Object
 			author:      o.Author.c(a),
 			committer:   o.Committer.c(a),
 			message:     a.text(o.Message),
+
+			allows_unrelated_histories: C.bool(o.AllowUnrelated),
 		}
-		return C.repotxn_merge(tx, cID(r.ID), pointer(cOID(ours)), pointer(cOID(theirs)), &how, &result)
+		return C.repotxn_merge(tx, cID(r.ID), pointer(cOID(ours)), pointer(cOID(theirs)), &how, result)
 	})
-	if err != nil {
+}
+
+// Rebase replays the commits of head on top of onto, as git rebase does. Its results are those of Merge.
+func (r *Repository) Rebase(onto, head ObjectID, options *RebaseOptions) (ObjectID, error) {
+	o := orZero(options)
+	return r.merge(func(a *arena, tx *C.repotxn_tx, result **C.repotxn_merge_result) *C.repotxn_error {
+		how := C.repotxn_rebase_options{size: C.sizeof_repotxn_rebase_options, only_checks: C.bool(o.OnlyCheck),
+			committer: o.Committer.c(a), upstream: cOID(o.Upstream)}
+		return C.repotxn_rebase(tx, cID(r.ID), pointer(cOID(onto)), pointer(cOID(head)), &how, result)
+	})
+}
+
+// CherryPick makes a commit on top of onto with the change of commit, or with its reverse. Its
+// results are those of Merge, so it returns onto if no file would change.
+func (r *Repository) CherryPick(onto, commit ObjectID, options *CherryPickOptions) (ObjectID, error) {
+	o := orZero(options)
+	return r.merge(func(a *arena, tx *C.repotxn_tx, result **C.repotxn_merge_result) *C.repotxn_error {
+		how := C.repotxn_cherry_pick_options{size: C.sizeof_repotxn_cherry_pick_options,
+			only_checks: C.bool(o.OnlyCheck), reverts: C.bool(o.Revert), parent: cCount(o.Parent),
+			committer: o.Committer.c(a), message: a.text(o.Message)}
+		return C.repotxn_cherry_pick(tx, cID(r.ID), pointer(cOID(onto)), pointer(cOID(commit)), &how, result)
+	})
+}
+
+func (r *Repository) merge(f func(*arena, *C.repotxn_tx, **C.repotxn_merge_result) *C.repotxn_error) (ObjectID, error) {
+	var result *C.repotxn_merge_result
+	if err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error { return f(a, tx, &result) }); err != nil {
 		return "", err
 	}
 	defer free(result)
 	if result.outcome == C.REPOTXN_MERGED || result.outcome == C.REPOTXN_UP_TO_DATE {
 		return goOID(result.commit), nil
 	}
-	return "", &MergeError{goStrings(result.conflicts),
-		result.outcome == C.REPOTXN_NOT_FAST_FORWARD, result.outcome == C.REPOTXN_UNRELATED}
+	return "", &MergeError{goStrings(result.conflicts), result.outcome == C.REPOTXN_NOT_FAST_FORWARD,
+		result.outcome == C.REPOTXN_UNRELATED, goOID(result.stopped_at)}
 }
 
 // CopyCommits stages in r what tip reaches in another repository, as before a merge from a fork.

@@ -55,6 +55,15 @@ type Commit struct {
 	Message   string   // By convention it ends in a newline.
 }
 
+// A Tag is an annotated tag.
+type Tag struct {
+	Target     ObjectID
+	TargetType ObjectType // For a new tag, by default the type that the target has.
+	Name       string     // Without "refs/tags/".
+	Tagger     Identity   // Very old tags have no name and address here.
+	Message    string     // With the signature, if any.
+}
+
 // A TreeEntry is one name in a tree.
 type TreeEntry struct {
 	Name   string
@@ -79,6 +88,8 @@ type LogOptions struct {
 	FirstParent bool
 	Skip        int
 	VisitsMax   int // Looks at no more commits, listed or not.
+
+	Exclude []ObjectID // Leaves out these commits and all that they reach. "" excludes nothing.
 }
 
 const zoneLayout = "-0700"
@@ -98,7 +109,7 @@ func goIdentity(i C.repotxn_identity) Identity {
 }
 
 // Resolve finds a revision such as "main", "v1^{tree}" or "main~2:a.go", or returns ErrNotFound.
-// As in Git, a tag hides a branch of the same short name.
+// A short name that stands for refs with different values is ErrInvalidArgument.
 func (r *Repository) Resolve(revision string) (ObjectID, error) {
 	var oid C.repotxn_oid
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
@@ -118,6 +129,26 @@ func (r *Repository) ReadPath(revision, path string) ([]byte, error) {
 		return nil, &Error{Code: ErrFailedPrecondition, Message: "cannot read " + path + ": expected a file"}
 	}
 	return object.Content, err
+}
+
+// FindPath returns the entry at a path of a tree or commit, or ErrNotFound. It follows no symlink,
+// and "" is the tree itself.
+func (r *Repository) FindPath(root ObjectID, path string) (TreeEntry, error) {
+	var entry *C.repotxn_tree_entry
+	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		return C.repotxn_path_find(tx, cID(r.ID), pointer(cOID(root)), a.text(path), &entry)
+	})
+	return take(entry, goTreeEntry), err
+}
+
+// ObjectInfo returns the type and the size of an object of any size.
+func (r *Repository) ObjectInfo(id ObjectID) (ObjectType, int64, error) {
+	var kind C.int32_t
+	var size C.int64_t
+	err := r.tx.call(func(_ *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		return C.repotxn_object_info(tx, cID(r.ID), pointer(cOID(id)), &kind, &size)
+	})
+	return ObjectType(kind), int64(size), err
 }
 
 // ReadObject returns an object of up to 128 MiB.
@@ -167,6 +198,7 @@ func (r *Repository) Log(tip ObjectID, options LogOptions) ([]ObjectID, error) {
 		how := C.repotxn_log_options{size: C.sizeof_repotxn_log_options, path: a.text(options.Path),
 			limit: C.int64_t(options.Limit), follows_first_parent: C.bool(options.FirstParent),
 			skip: C.int64_t(options.Skip), visits_max: C.int64_t(options.VisitsMax)}
+		how.exclude.items, how.exclude.count = cArray(a, options.Exclude, cOID)
 		return C.repotxn_commit_log(tx, cID(r.ID), pointer(cOID(tip)), &how, &commits)
 	})
 	return take(commits, goOIDs), err
@@ -196,16 +228,52 @@ func (r *Repository) WriteCommit(c Commit) (ObjectID, error) {
 	return goOID(oid), err
 }
 
+// ReadTag returns an annotated tag.
+func (r *Repository) ReadTag(id ObjectID) (Tag, error) {
+	var tag *C.repotxn_tag
+	err := r.tx.call(func(_ *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		return C.repotxn_tag_read(tx, cID(r.ID), pointer(cOID(id)), &tag)
+	})
+	return take(tag, func(t C.repotxn_tag) Tag {
+		return Tag{goOID(t.target), ObjectType(t.target_type), goString(t.name), goIdentity(t.tagger), goString(t.message)}
+	}), err
+}
+
+// WriteTag stages an annotated tag, and creates no ref.
+func (r *Repository) WriteTag(t Tag) (ObjectID, error) {
+	var oid C.repotxn_oid
+	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		tag := C.repotxn_tag{size: C.sizeof_repotxn_tag, target: cOID(t.Target), target_type: C.int32_t(t.TargetType),
+			name: a.text(t.Name), tagger: t.Tagger.c(a), message: a.text(t.Message)}
+		return C.repotxn_tag_write(tx, cID(r.ID), &tag, &oid)
+	})
+	return goOID(oid), err
+}
+
 // ReadTree lists a tree, or that of a commit.
 func (r *Repository) ReadTree(id ObjectID) ([]TreeEntry, error) {
 	var tree *C.repotxn_tree
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
 		return C.repotxn_tree_read(tx, cID(r.ID), pointer(cOID(id)), &tree)
 	})
-	entry := func(e C.repotxn_tree_entry) TreeEntry {
-		return TreeEntry{goString(e.name), Mode(e.mode), goOID(e.oid)}
-	}
-	return take(tree, func(t C.repotxn_tree) []TreeEntry { return goSlice(t.items, t.count, entry) }), err
+	return take(tree, func(t C.repotxn_tree) []TreeEntry { return goSlice(t.items, t.count, goTreeEntry) }), err
+}
+
+func goTreeEntry(e C.repotxn_tree_entry) TreeEntry {
+	return TreeEntry{goString(e.name), Mode(e.mode), goOID(e.oid)}
+}
+
+// WriteTree stages a tree. The entries may be in any order.
+func (r *Repository) WriteTree(entries []TreeEntry) (ObjectID, error) {
+	var oid C.repotxn_oid
+	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		var tree C.repotxn_tree
+		tree.items, tree.count = cArray(a, entries, func(e TreeEntry) C.repotxn_tree_entry {
+			return C.repotxn_tree_entry{name: a.text(e.Name), mode: C.uint32_t(e.Mode), oid: cOID(e.Object)}
+		})
+		return C.repotxn_tree_write(tx, cID(r.ID), tree, &oid)
+	})
+	return goOID(oid), err
 }
 
 // EditTree applies edits to a tree, to that of a commit, or to the empty tree for "". It returns

@@ -34,6 +34,7 @@ static_assert(offsetof(repotxn_request, context) == 144);
 static_assert(offsetof(repotxn_request, http) == 160 && offsetof(repotxn_http, send) == 80);
 static_assert(sizeof(repotxn_outcome) == 32 && sizeof(repotxn_ref) == 104);
 static_assert(sizeof(repotxn_edit) == 104 && sizeof(repotxn_pushed_ref) == 168);
+static_assert(sizeof(repotxn_changed_file) == 208 && offsetof(repotxn_log_options, exclude) == 56);
 
 const repotxn_bytes kKey = Bytes("k"), kMain = Bytes("refs/heads/main");
 
@@ -90,18 +91,26 @@ TEST_F(CInterfaceTest, NullHandlesAndResultsAreErrors) {
                   repotxn_blob_read, repotxn_blob_write, repotxn_commit_read, repotxn_commit_write,
                   repotxn_tree_read, repotxn_tree_edit, repotxn_merge, repotxn_copy_commits,
                   repotxn_git, repotxn_ref_scan, repotxn_commit_log);
+    ExpectInvalid(tx, repotxn_object_info, repotxn_commit_is_ancestor, repotxn_commit_ahead_behind,
+                  repotxn_tag_read, repotxn_tag_write, repotxn_tree_write, repotxn_path_find,
+                  repotxn_path_read, repotxn_diff, repotxn_merge_base, repotxn_rebase,
+                  repotxn_cherry_pick, repotxn_repository_size, repotxn_pool_create,
+                  repotxn_pool_list, repotxn_pool_members, repotxn_network_of, repotxn_network_join,
+                  repotxn_network_is_sharing, repotxn_network_share_packs);
   }
   for (repotxn_store* store : std::vector<repotxn_store*>{nullptr, store_}) {
     ExpectInvalid(store, repotxn_node_write, repotxn_run, repotxn_begin, repotxn_new_transaction_id,
                   repotxn_outcome_of, repotxn_outcome_of_request, repotxn_repository_list,
-                  repotxn_server_new, repotxn_consumer_create, repotxn_consumer_next);
+                  repotxn_server_new, repotxn_consumer_create, repotxn_consumer_next,
+                  repotxn_network_convert);
   }
   ExpectInvalid(nullptr, repotxn_cancel_new, repotxn_cancel_request, repotxn_store_close,
                 repotxn_store_check, repotxn_node_catch_up, repotxn_tx_commit,
                 repotxn_repository_delete, repotxn_file_put, repotxn_file_remove, repotxn_key_put,
                 repotxn_key_delete, repotxn_push_refuse, repotxn_push_is_fast_forward,
                 repotxn_push_new_commits, repotxn_push_print, repotxn_serve, repotxn_consumer_drop,
-                repotxn_consumer_acknowledge, repotxn_consumer_claim);
+                repotxn_consumer_acknowledge, repotxn_consumer_claim, repotxn_pool_link,
+                repotxn_pool_unlink, repotxn_network_set_sharing);
   ExpectInvalid(repotxn_bytes{nullptr, 1}, repotxn_store_open, repotxn_node_open,
                 repotxn_set_git_program);
 
@@ -241,6 +250,18 @@ TEST_F(CInterfaceTest, ALogHasAllCommitsUnlessItsOptionsSayOtherwise) {
   C_OK(repotxn_commit_log(tx_, app_, &child, &options, some.out()));
   ASSERT_EQ(some->count, 1U);
   EXPECT_STREQ(some->items[0].hex, tip_.oid.hex);
+}
+
+TEST_F(CInterfaceTest, APathIsReadAndADiffNeedsNoOptions) {
+  Owned<repotxn_bytes> content;
+  C_OK(repotxn_path_read(tx_, app_, &tip_.oid, Bytes("f"), content.out()));
+  EXPECT_STREQ(content->data, "first");
+  C_FAILS(repotxn_path_read(tx_, app_, &tip_.oid, Bytes("g"), content.out()), NOT_FOUND);
+  Owned<repotxn_diff_result> diff;
+  C_OK(repotxn_diff(tx_, app_, nullptr, &tip_.oid, nullptr, diff.out()));
+  ASSERT_EQ(diff->count, 1U);
+  EXPECT_EQ(diff->files[0].kind, REPOTXN_ADDED);
+  EXPECT_STREQ(diff->files[0].old_oid.hex, "");
 }
 
 TEST_F(CInterfaceTest, ResultsOutliveTheirStore) {
