@@ -10,7 +10,6 @@
 
 #include <ctime>
 #include <tuple>
-#include <vector>
 
 namespace forge {
 namespace {
@@ -116,18 +115,6 @@ absl::Status FollowPulls(protocol::PendingPush& push) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::string> Show(txn::Store& store, const std::string& path, int number,
-                                 const char* command, const char* format, const char* dots) {
-  txn::BeginOptions reading;
-  reading.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto t, store.Begin(reading));
-  REPOTXN_ASSIGN_OR_RETURN(const Repository base, Repository::Open(*t, path));
-  REPOTXN_ASSIGN_OR_RETURN(const Pull pull, base.GetPull(number));
-  const std::string range = pull.target + dots + PullRef(number);
-  REPOTXN_ASSIGN_OR_RETURN(const auto git, txn::RunGit(*t, base.id, {command, format, range}));
-  return git.output;
-}
-
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Forge>> Forge::Open(const std::string& root,
@@ -201,12 +188,19 @@ absl::StatusOr<Pull> Forge::ReadPull(const std::string& base, int number) {
   return repository.GetPull(number);
 }
 
-absl::StatusOr<std::string> Forge::Diff(const std::string& base, int number) {
-  return Show(*store_, base, number, "diff", "--patch", "...");
-}
-
-absl::StatusOr<std::string> Forge::Log(const std::string& base, int number) {
-  return Show(*store_, base, number, "log", "--format=%s", "..");
+absl::StatusOr<Changes> Forge::Review(const std::string& base, int number) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto t, store_->Begin({}));
+  REPOTXN_ASSIGN_OR_RETURN(const Repository r, Repository::Open(*t, base));
+  REPOTXN_ASSIGN_OR_RETURN(const Pull pull, r.GetPull(number));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId target, r.Tip(pull.target));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId head, r.Tip(PullRef(number)));
+  REPOTXN_ASSIGN_OR_RETURN(auto* const git, t->Objects(r.id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto commits, git->Log(head, {.exclude = {target}}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto bases, txn::MergeBase(*t, r.id, target, head));
+  const ObjectId start = bases.empty() ? ObjectId() : bases.front();
+  REPOTXN_ASSIGN_OR_RETURN(const auto diff,
+                           txn::Diff(*t, r.id, start, head, {.makes_patch = true}));
+  return Changes{commits, diff.patch};
 }
 
 absl::StatusOr<Merged> Forge::Merge(const std::string& base, int number) {

@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "ssh.h"
 
@@ -24,6 +25,11 @@ struct Pull {
   std::string target;  // A full ref name.
   std::string merge_commit = "-";
   std::string title = {};
+};
+
+struct Changes {
+  std::vector<repotxn::ObjectId> commits;
+  std::string patch;
 };
 
 struct Merged {
@@ -50,8 +56,7 @@ class Forge {
                                const std::string& fork, const std::string& source,
                                const std::string& title);
   absl::StatusOr<Pull> ReadPull(const std::string& base, int number);
-  absl::StatusOr<std::string> Diff(const std::string& base, int number);
-  absl::StatusOr<std::string> Log(const std::string& base, int number);
+  absl::StatusOr<Changes> Review(const std::string& base, int number);
   // kFailedPrecondition names the paths with conflicts.
   absl::StatusOr<Merged> Merge(const std::string& base, int number);
 
