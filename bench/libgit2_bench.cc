@@ -29,10 +29,14 @@ std::vector<NamedSetup> SetupsFor(HostCall call) {
     case HostCall::kMergeBase:
     case HostCall::kFileHistory:
     case HostCall::kConflict:
+    case HostCall::kAheadBehind:
+    case HostCall::kChangedFiles:
+    case HostCall::kRenamedFiles:
       return {{Libgit2Setup::kKeptOpen, "open", "kept open"}};
     case HostCall::kCommit:
     case HostCall::kMerge:
     case HostCall::kRebase:
+    case HostCall::kPick:
       return {{Libgit2Setup::kLoose, "setup:loose", "loose objects"},
               {Libgit2Setup::kPack, "setup:pack", "one pack a request"}};
     case HostCall::kCreate:

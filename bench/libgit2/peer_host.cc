@@ -13,6 +13,7 @@
 #include <filesystem>
 #include <iostream>
 #include <map>
+#include <set>
 #include <unordered_set>
 #include <utility>
 #include <vector>
@@ -36,6 +37,7 @@ struct FreeHandle {
   void operator()(git_annotated_commit* commit) const { git_annotated_commit_free(commit); }
   void operator()(git_blob* blob) const { git_blob_free(blob); }
   void operator()(git_commit* commit) const { git_commit_free(commit); }
+  void operator()(git_diff* diff) const { git_diff_free(diff); }
   void operator()(git_index* index) const { git_index_free(index); }
   void operator()(git_index_conflict_iterator* conflicts) const {
     git_index_conflict_iterator_free(conflicts);
@@ -197,6 +199,34 @@ void ServeConflicts(git_repository* git, const git_oid& ours, const git_oid& the
   }
 }
 
+void ServeComparison(git_repository* git, const git_oid& one, const git_oid& other, HostCall call,
+                     AnswerDigest* answer) {
+  if (call == HostCall::kAheadBehind) {
+    size_t ahead = 0, behind = 0;
+    Must(git_graph_ahead_behind(&ahead, &behind, git, &one, &other));
+    if (answer) answer->Add(static_cast<int64_t>(ahead)).Add(static_cast<int64_t>(behind));
+    return;
+  }
+  const auto tree_of = [git](const git_oid& id) {
+    return Own(git_commit_tree, Own(git_commit_lookup, git, &id).get());
+  };
+  git_diff_options options;
+  Must(git_diff_options_init(&options, GIT_DIFF_OPTIONS_VERSION));
+  options.flags = GIT_DIFF_SKIP_BINARY_CHECK | GIT_DIFF_INCLUDE_TYPECHANGE;
+  const auto diff =
+      Own(git_diff_tree_to_tree, git, tree_of(one).get(), tree_of(other).get(), &options);
+  if (call == HostCall::kRenamedFiles) Must(git_diff_find_similar(diff.get(), nullptr));
+  if (!answer) return;
+  // libgit2 finds other renames than Git, so only the paths are compared.
+  std::set<std::string> paths = {""};
+  for (size_t n = 0; n < git_diff_num_deltas(diff.get()); ++n) {
+    const git_diff_delta* const delta = git_diff_get_delta(diff.get(), n);
+    paths.emplace(delta->old_file.path);
+    paths.emplace(delta->new_file.path);
+  }
+  for (const std::string& path : paths) answer->Add(path);
+}
+
 void ServeLog(git_repository* git, git_oid at, AnswerDigest* answer) {
   for (int n = 0; n < kLogCommits; ++n) {
     const auto handle = Own(git_commit_lookup, git, &at);
@@ -340,6 +370,8 @@ class Libgit2Host final : public Host {
       return ServeFileHistory(git, at, request.name, answer);
     const git_oid ancestor = ParseId(request.name);
     if (workload_.call == HostCall::kConflict) return ServeConflicts(git, at, ancestor, answer);
+    if (workload_.call >= HostCall::kAheadBehind)
+      return ServeComparison(git, at, ancestor, workload_.call, answer);
     if (workload_.call == HostCall::kMergeBase) {
       git_oid base;
       Must(git_merge_base(&base, git, &at, &ancestor));
@@ -359,6 +391,8 @@ class Libgit2Host final : public Host {
       tip = ParseId(request.commit);
     } else if (workload_.call == HostCall::kMerge) {
       tip = Merge(git, ParseId(request.commit), ParseId(request.name), number);
+    } else if (workload_.call == HostCall::kPick) {
+      tip = Pick(git, ParseId(request.commit), ParseId(request.name), number);
     } else if (workload_.call == HostCall::kRebase) {
       tip = Rebase(git, ParseId(request.commit), ParseId(request.name), number);
     } else {
@@ -390,6 +424,26 @@ class Libgit2Host final : public Host {
     git_oid tree;
     Must(git_index_write_tree_to(&tree, index.get(), git));
     return WriteCommit(git, tree, {&ours, &theirs}, kMergedFile, number);
+  }
+
+  git_oid Pick(git_repository* git, const git_oid& onto, const git_oid& picked,
+               int64_t number) const {
+    git_merge_options options;
+    Must(git_merge_options_init(&options, GIT_MERGE_OPTIONS_VERSION));
+    options.flags |= GIT_MERGE_SKIP_REUC;
+    const auto original = Own(git_commit_lookup, git, &picked);
+    const auto index = Own(git_cherrypick_commit, git, original.get(),
+                           Own(git_commit_lookup, git, &onto).get(), 0U, &options);
+    git_oid tree, commit;
+    Must(git_index_write_tree_to(&tree, index.get(), git));
+    const auto committer =
+        Own(git_signature_new, kAuthorName, kAuthorEmail, kFirstCommitTime + number, 0);
+    const git_oid* parent = &onto;
+    Must(git_commit_create_from_ids(&commit, git, nullptr, git_commit_author(original.get()),
+                                    committer.get(), nullptr, git_commit_message(original.get()),
+                                    &tree, 1, &parent));
+    if (setup_ == Libgit2Setup::kPack) WritePackOfCommits(git, {commit}, kMergedFile);
+    return commit;
   }
 
   git_oid Rebase(git_repository* git, const git_oid& onto, const git_oid& head,

@@ -89,8 +89,9 @@ absl::Status ChooseRealMerges(RealHistory& history) {
     history.real_merges.push_back({parents[0], parents[1]});
     // Git fails for histories that are unrelated.
     const auto bases = GitFields(directory, {"merge-base", "--all", parents[0], parents[1]}, '\n');
-    if (bases.ok() && bases->size() == 1)
-      history.single_base_merges.push_back(history.real_merges.back());
+    if (!bases.ok() || bases->size() != 1) continue;
+    history.single_base_merges.push_back(history.real_merges.back());
+    history.pulls.push_back({bases->front(), parents[1]});
   }
   return absl::OkStatus();
 }

@@ -21,6 +21,7 @@ struct RealHistory {
   std::vector<HostRequest> merges, conflicts, rebases;
   // The parents of its own newest merges, and those of them that have one base.
   std::vector<HostRequest> real_merges, single_base_merges;
+  std::vector<HostRequest> pulls;       // That base, and the second parent.
   std::string near_commit, far_commit;  // The tenth first parent, and the middle one.
 };
 

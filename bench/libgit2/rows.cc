@@ -85,7 +85,11 @@ absl::StatusOr<std::vector<HostRow>> RowsOfHistory(const std::string& source,
   add("Conflict", "a merge with a conflict", HostCall::kConflict, history.conflicts);
   add("Rebase", absl::StrCat("rebase ", kRebasedCommits, " commits"), HostCall::kRebase,
       history.rebases);
+  add("Pick", "cherry-pick", HostCall::kPick, history.merges);
   if (history.single_base_merges.empty()) return rows;
+  add("AheadBehind", "ahead and behind", HostCall::kAheadBehind, history.single_base_merges);
+  add("ChangedFiles", "a pull request's files", HostCall::kChangedFiles, history.pulls);
+  add("RenamedFiles", "the same with renames", HostCall::kRenamedFiles, history.pulls);
   add("MergeBase", "a merge base", HostCall::kMergeBase, history.single_base_merges);
   add("RealMerge", "its own merges", HostCall::kMerge, history.real_merges);
   rows.back().workload.allows_conflicts = true;

@@ -1,5 +1,6 @@
 #include "bench/libgit2/store_host.h"
 
+#include <set>
 #include <string>
 #include <utility>
 
@@ -98,6 +99,60 @@ absl::StatusOr<std::vector<ObjectId>> ListChanges(txn::Transaction& txn, const R
 }
 #endif
 
+#if __has_include("objects/read/tree_diff.h")
+absl::Status ServeComparison(txn::Transaction& txn, const RepositoryId& id, const ObjectId& one,
+                             const ObjectId& other, HostCall call, AnswerDigest* answer) {
+  if (call == HostCall::kAheadBehind) {
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, txn.Objects(id));
+    REPOTXN_ASSIGN_OR_RETURN(const auto counts, git->CountAheadBehind(one, other));
+    if (answer) answer->Add(counts.ahead).Add(counts.behind);
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto diff,
+      txn::Diff(txn, id, one, other, {.finds_renames = call == HostCall::kRenamedFiles}));
+  if (!answer) return absl::OkStatus();
+  std::set<std::string> paths = {""};
+  for (const objects::ChangedFile& file : diff.files) paths.insert({file.old_path, file.path});
+  for (const std::string& path : paths) answer->Add(path);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<txn::MergeResult> PickOnto(txn::Transaction& txn, const RepositoryId& id,
+                                          const ObjectId& onto, const ObjectId& commit,
+                                          const objects::Identity& committer) {
+  return txn::CherryPick(txn, id, onto, commit, {.committer = committer});
+}
+#else
+// Earlier releases have Git compare, and pick by a rebase.
+absl::Status ServeComparison(txn::Transaction& txn, const RepositoryId& id, const ObjectId& one,
+                             const ObjectId& other, HostCall call, AnswerDigest* answer) {
+  const std::string a = one.ToHex(), b = other.ToHex();
+  if (call == HostCall::kAheadBehind) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto run,
+        txn::RunGit(txn, id, {"rev-list", "--count", "--left-right", a + "..." + b}));
+    for (const auto count : absl::StrSplit(run.output, '\t')) {
+      if (answer) answer->Add(std::stoll(std::string(count)));
+    }
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto run,
+                           txn::RunGit(txn, id, {"diff-tree", "-r", "-z", "--name-only", a, b}));
+  const std::set<std::string> paths = absl::StrSplit(run.output, '\0');
+  for (const std::string& path : paths) {
+    if (answer) answer->Add(path);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<txn::MergeResult> PickOnto(txn::Transaction& txn, const RepositoryId& id,
+                                          const ObjectId& onto, const ObjectId& commit,
+                                          const objects::Identity& committer) {
+  return txn::Rebase(txn, id, onto, commit, {.committer = committer});
+}
+#endif
+
 absl::Status ServeIds(const absl::StatusOr<std::vector<ObjectId>>& ids, AnswerDigest* answer) {
   if (ids.ok() && answer) {
     for (const ObjectId& id : *ids) answer->Add(id.bytes());
@@ -173,6 +228,8 @@ class StoreHost final : public Host {
       return ServeIds(txn::MergeBase(*txn, id, at, ancestor), answer);
     if (workload_.call == HostCall::kConflict)
       return ServeConflicts(*txn, id, at, ancestor, answer);
+    if (workload_.call >= HostCall::kAheadBehind)
+      return ServeComparison(*txn, id, at, ancestor, workload_.call, answer);
     REPOTXN_ASSIGN_OR_RETURN(const bool descends, git->IsAncestor(ancestor, at));
     if (answer) answer->Add(descends ? 1 : 0);
     return absl::OkStatus();
@@ -190,6 +247,8 @@ class StoreHost final : public Host {
       REPOTXN_ASSIGN_OR_RETURN(const auto merged,
                                workload_.call == HostCall::kMerge
                                    ? txn::Merge(txn, id, ours, theirs, options)
+                               : workload_.call == HostCall::kPick
+                                   ? PickOnto(txn, id, ours, theirs, author)
                                    : txn::Rebase(txn, id, ours, theirs, {.committer = author}));
       if (!merged.succeeded() && workload_.allows_conflicts) return ours;
       if (!merged.succeeded()) return absl::InternalError("a prepared merge failed");

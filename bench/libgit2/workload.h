@@ -12,20 +12,24 @@
 namespace repotxn::bench {
 
 enum class HostCall {
-  kMoveRef,      // Points the thread's branch at `commit`.
-  kCommit,       // Changes the file `name` on the thread's branch.
-  kMerge,        // Merges the commit `name` into `commit`, and points the branch at the result.
-  kRebase,       // Replays the commits of `name` on `commit`, and points the branch at the result.
-  kCreate,       // Creates an empty repository.
-  kListRefs,     // Lists the refs that begin with `name`.
-  kReadFile,     // Reads the file `name` at `commit`, or at kMainBranch if that is empty.
-  kListTree,     // Lists the directory `name` at kMainBranch.
-  kLog,          // Reads the last kLogCommits first-parent commits.
-  kFileChanges,  // Lists those of the last kChangesCommits of them that change the file `name`.
-  kFileHistory,  // Lists the last kHistoryCommits commits that change it, as `git log` does.
-  kAncestry,     // Tells whether the commit `name` is an ancestor of kMainBranch.
-  kMergeBase,    // Finds the merge base of the commits `commit` and `name`.
-  kConflict,     // Lists the paths at which those two commits conflict.
+  kMoveRef,       // Points the thread's branch at `commit`.
+  kCommit,        // Changes the file `name` on the thread's branch.
+  kMerge,         // Merges the commit `name` into `commit`, and points the branch at the result.
+  kRebase,        // Replays the commits of `name` on `commit`, and points the branch at the result.
+  kPick,          // The same with only the commit `name`.
+  kCreate,        // Creates an empty repository.
+  kListRefs,      // Lists the refs that begin with `name`.
+  kReadFile,      // Reads the file `name` at `commit`, or at kMainBranch if that is empty.
+  kListTree,      // Lists the directory `name` at kMainBranch.
+  kLog,           // Reads the last kLogCommits first-parent commits.
+  kFileChanges,   // Lists those of the last kChangesCommits of them that change the file `name`.
+  kFileHistory,   // Lists the last kHistoryCommits commits that change it, as `git log` does.
+  kAncestry,      // Tells whether the commit `name` is an ancestor of kMainBranch.
+  kMergeBase,     // Finds the merge base of the commits `commit` and `name`.
+  kConflict,      // Lists the paths at which those two commits conflict.
+  kAheadBehind,   // Counts the commits that only one of them reaches.
+  kChangedFiles,  // Lists the files that differ between them.
+  kRenamedFiles,  // The same, and looks for renames.
 };
 
 // The ways to use libgit2. Writers always keep their repositories open.
@@ -67,12 +71,10 @@ struct Workload {
   bool allows_conflicts = false;  // A kMerge that fails points the branch at `commit`.
 
   bool has_commit_graph() const {
-    return call == HostCall::kMerge || call == HostCall::kRebase || call >= HostCall::kFileChanges;
+    return (adds_packs() && call != HostCall::kCommit) || call >= HostCall::kFileChanges;
   }
   bool moves_branches() const { return call == HostCall::kMoveRef || adds_packs(); }
-  bool adds_packs() const {
-    return call == HostCall::kCommit || call == HostCall::kMerge || call == HostCall::kRebase;
-  }
+  bool adds_packs() const { return call >= HostCall::kCommit && call <= HostCall::kPick; }
   bool writes() const { return moves_branches() || call == HostCall::kCreate; }
   int repositories_a_thread() const { return std::max(1, repositories / threads); }
   // Every read is compared, which also warms the caches. Writes never repeat, so a few stand for
