@@ -48,6 +48,7 @@ endforeach()
 install(TARGETS repotxn_c EXPORT repotxnCTargets COMPONENT c INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(EXPORT repotxnCTargets NAMESPACE repotxn:: DESTINATION ${repotxn_config_dir} COMPONENT c)
 install(FILES include/repotxn/c.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/repotxn COMPONENT c)
+install(DIRECTORY include/repotxn/c DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/repotxn COMPONENT c)
 install(DIRECTORY bindings/go DESTINATION ${CMAKE_INSTALL_DATADIR}/repotxn COMPONENT c)
 
 include(${CMAKE_CURRENT_LIST_DIR}/pkg_config.cmake)

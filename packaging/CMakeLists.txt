@@ -20,7 +20,8 @@ install(FILES ${chart_copyright} DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copy
 # must let each of them through.
 install(DIRECTORY ../docs ../examples DESTINATION ${CMAKE_INSTALL_DOCDIR} ${service})
 foreach(file README.md CHANGELOG.md CONTRIBUTING.md LICENSE bench/README.md fuzz/scenario/README.md
-    bindings/go/README.md bindings/go/example/main.go include/repotxn/c.h include/repotxn/services/expunge.h)
+    bindings/go/README.md bindings/go/example/main.go include/repotxn/c.h include/repotxn/c/objects.h include/repotxn/c/serving.h
+    include/repotxn/c/store.h include/repotxn/services/expunge.h)
   cmake_path(GET file PARENT_PATH folder)
   install(FILES ../${file} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder} ${service})
 endforeach()
