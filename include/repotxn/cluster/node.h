@@ -143,7 +143,8 @@ class Node {
   // `fault` as a risk, and the node leaves the log to one without a fault.
   void DeclareFault(std::string fault);
 
-  // Hands over when it can, takes the announcement away, closes the store.
+  // Hands the log over if it can, withdraws the node's announcement, and closes the store. The calls of the WriteRouter
+  // must have returned.
   absl::Status Stop();
 
  private:

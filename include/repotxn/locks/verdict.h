@@ -16,24 +16,26 @@
 
 namespace repotxn::locks {
 
-// Why two transactions meet. Values stand in payloads; never renumbered.
+// What the winner did to something that the loser relied on. If several rules apply, one is reported. The values are
+// stored in payloads, so they never change.
+// Making a repository read-only shows as kEntryWritten or kAncestorRemoved.
 enum class ConflictRule : uint8_t {
   kNone = 0,
-  kTooOld = 1,              // the history no longer reaches back to the snapshot
-  kEntryWritten = 2,        // file, directory or repository path written, removed or ensured
-  kChildrenWritten = 3,     // something directly inside a listed directory was written
-  kSubtreeWritten = 4,      // something inside a subtree of mine was written
-  kAncestorRemoved = 5,     // a subtree that holds my key was removed or moved, or a directory on my way changed
-  kRefWritten = 6,
-  kRefPrefixWritten = 7,    // a ref under a listed prefix was written
-  kRefAbove = 8,            // D/F: a ref now exists at a prefix of the name that I create
-  kRefBelow = 9,            // D/F: a ref now exists below the name that I create
-  kKeyWritten = 10,
-  kKeyRangeWritten = 11,
-  kLinkWritten = 12,
-  kRequestUsed = 13,
-  kObjectRemoved = 14,      // an object that I use was pruned
-  kObjectUsed = 15,         // an object that I would prune is in use again
+  kTooOld = 1,              // The store no longer has the history back to the loser's snapshot.
+  kEntryWritten = 2,        // It changed a file, directory or repository path, or the repository's links.
+  kChildrenWritten = 3,     // It changed a direct child of a directory or group that the loser listed or removed.
+  kSubtreeWritten = 4,      // It changed a repository that the loser deleted, moved or read as a whole.
+  kAncestorRemoved = 5,     // It deleted or moved a repository, directory or group that the loser used.
+  kRefWritten = 6,          // It changed a ref that the loser read or updated.
+  kRefPrefixWritten = 7,    // It changed a ref with a prefix that the loser listed.
+  kRefAbove = 8,            // It created `a`, and the loser `a/b`.
+  kRefBelow = 9,            // It created `a/b/c`, and the loser `a/b`.
+  kKeyWritten = 10,         // It wrote a key that the loser read.
+  kKeyRangeWritten = 11,    // It wrote a key in a range that the loser scanned.
+  kLinkWritten = 12,        // It linked or unlinked a member of a pool that the loser deleted or listed.
+  kRequestUsed = 13,        // It used the same request id.
+  kObjectRemoved = 14,      // It pruned an object that the loser used.
+  kObjectUsed = 15,         // It began to use an object that the loser pruned, possibly in a fork.
 };
 
 // The message of a rule: constant, lower case. Unknown values give the text of kNone.
@@ -42,9 +44,10 @@ absl::string_view ConflictRuleText(ConflictRule rule);
 // What the caller is told.
 struct ConflictDetail {
   ConflictRule rule = ConflictRule::kNone;
-  std::string key;                    // LockKey::ToString() of my key; empty when too old
-  wal::Lsn snapshot_lsn;
-  wal::Lsn conflicting_lsn;           // A snapshot from this LSN on includes the winner.
+  std::string key;                    // What the loser relied on, as text. Empty for kTooOld.
+  wal::Lsn snapshot_lsn;              // The snapshot of the loser.
+  // A snapshot from this LSN on includes the winner. To retry without Store::Run(), pass it as BeginOptions::at_least.
+  wal::Lsn conflicting_lsn;
   TransactionId conflicting_transaction;  // Zero if the winner is no longer known.
 
   // All fields in one line. The message of the status has paths and actors as well.

@@ -8,7 +8,9 @@
 // advertised through alternates (`core.alternateRefsPrefixes=refs/none`). A configuration file that
 // includes others is refused: the included file is outside the snapshot and outside the log.
 //
-// RunGit() is for children whose output is small.
+// objects::RunGit() below runs Git outside any transaction, in a directory that you name, and is
+// for commands whose output is small. To run Git in a transaction, use txn::RunGit() in
+// txn/git_operations.h.
 //
 // Thread-safe.
 #ifndef REPOTXN_OBJECTS_GIT_CHILD_H_

@@ -72,7 +72,7 @@ struct Request {
   // The server does not read or copy it.
   std::any context = {};
   // More environment variables for the hooks of a push, with at most 64 KiB in all. They cannot
-  // replace those that the server sets (docs/server/hooks.md).
+  // replace those that the server sets (docs/server/hooks.md), or start with REPOTXN_.
   std::map<std::string, std::string> hook_variables = {};
   // Stateless calls share nothing, so give the same settings to each call of one client.
   RequestSettings settings = {};

@@ -17,9 +17,10 @@ namespace repotxn::refs {
 
 struct RefUpdate {
   RefName name;
-  // Old value demanded. No value: whatever it is; absent: the ref must not exist.
+  // The required old value. Unset, any value will do. RefValue::Absent() requires that the ref does
+  // not exist.
   std::optional<RefValue> expected = std::nullopt;
-  // New value, which must be set. RefValue::Absent() deletes.
+  // The new value, which must be set. RefValue::Absent() or a zero id deletes the ref.
   RefValue value = {};
   // Writes a symbolic ref itself instead of what it names. Its deletion requires this.
   bool no_deref = false;

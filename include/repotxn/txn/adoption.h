@@ -78,12 +78,13 @@ struct AdoptionFinding {
 struct AdoptOptions {
   // Plans and reports; changes nothing.
   bool dry_run = false;
-  // Locks younger than this are somebody's.
+  // A lock file that is younger than this counts as in use, and the repository is refused.
   absl::Duration lock_age_min = absl::Hours(1);
-  // Hashes every object (`git fsck`). Off, damage at rest is taken over unseen.
+  // Hashes every object with `git fsck`. Without this, damaged objects are adopted unnoticed.
   bool verify_content = true;
   // Wall-clock bound of each Git child.
   absl::Duration timeout = absl::Hours(6);
+  // Gets reports of the progress.
   storage::ProgressCallback progress{};
   // Ends the call with kCancelled. Each repository is then untouched or fully adopted.
   storage::CancellationToken cancellation{};

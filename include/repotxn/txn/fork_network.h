@@ -9,7 +9,7 @@
 //   * every object of a sharing member, reachable or not, once that has reached the pool.
 //
 // The pool has an id but no usable path, is in no listing, and cannot be changed, moved, forked or
-// deleted. It goes when its last member is purged or unlinked.
+// deleted, which gives kFailedPrecondition. It goes when its last member is purged or unlinked.
 //
 // The functions that take a Transaction have its errors, durability and threading rules.
 #ifndef REPOTXN_TXN_FORK_NETWORK_H_

@@ -88,6 +88,11 @@ struct GitRun {
 
 // Runs `git <arguments>` in the repository. Put names that users chose behind `--end-of-options`.
 // The cost does not grow with the packed refs, unless the transaction has deleted one of them.
+// Each call has its own empty index; to keep one between calls, set GIT_INDEX_FILE to a file
+// outside the store.
+//
+// This is txn::RunGit(). The objects::RunGit() of objects/git_child.h runs Git outside any
+// transaction, in a directory that you name.
 //
 // Errors
 //   kFailedPrecondition  Git failed, and the message has the start of what it printed; the
@@ -204,7 +209,7 @@ struct CherryPickOptions {
 //
 // Errors: kOutOfRange if a merged file exceeds objects::kObjectBytesMax, or all new objects 512
 // MiB; kInvalidArgument if a new commit lacks an identity or is otherwise malformed; kInternal if
-// Git crashes, as some versions do on crossing renames.
+// Git crashes, as some versions do on crossing renames, and what Git printed is then logged.
 
 // Merges `theirs` into `ours`.
 absl::StatusOr<MergeResult> Merge(Transaction& transaction, const RepositoryId& id,

@@ -51,15 +51,17 @@ struct HousekeepingRun {
   // Every task, needed or not, and wholly: all refs are packed, all packs are rewritten. `tasks` is empty then.
   // Otherwise large packs and their indexes stay where possible (docs/internals/packs.md).
   bool all = false;
-  // Age from which unreachable objects are removed by a repack; zero: all of them. Without: StoreOptions::unreachable_grace.
-  // With it, an empty `tasks` includes a repack.
-  // With it, a repack also rewrites every large pack that holds an unreachable object.
+  // Prunes the objects that have been unreachable for this long; zero prunes all of them. Unset:
+  // StoreOptions::unreachable_grace. If set, it overrides gc.pruneExpire and extensions.preciousObjects, limits what
+  // the ref history keeps, and makes a repack due. That repack also rewrites every large pack that holds an unreachable
+  // object.
   std::optional<absl::Duration> grace{};
-  // As in BeginOptions.
+  // The deadline and the cancellation are as in BeginOptions.
   absl::Time deadline = absl::InfiniteFuture();
   storage::CancellationToken cancellation{};
+  // Gets reports of the progress.
   storage::ProgressCallback progress{};
-  // As in RepackOptions. To remove every copy of an object, use services/expunge.h.
+  // As in RepackOptions. It makes a repack due. To remove every copy of an object, use services/expunge.h.
   std::vector<ObjectId> expire_now{};
   // As in RepackOptions. It needs `all`.
   bool aggressive = false;

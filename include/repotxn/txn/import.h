@@ -4,9 +4,9 @@
 // takes one stream; ImportDirectory() and ImportTree() make the streams from a file system, and may
 // run on another machine. To copy a repository between two stores:
 //
-//   REPOTXN_ASSIGN_OR_RETURN(const auto exported, OpenExport(from, path, {}));  //
-//   txn/export.h REPOTXN_ASSIGN_OR_RETURN(const ImportReport report,
-//   to.imports()->Import(path, exported->source(), {}));
+//   REPOTXN_ASSIGN_OR_RETURN(const auto exported, OpenExport(from, path, {}));  // txn/export.h
+//   REPOTXN_ASSIGN_OR_RETURN(const ImportReport report,
+//                            to.imports()->Import(path, exported->source(), {}));
 //   REPOTXN_RETURN_IF_ERROR(report.ToStatus());
 //
 // Durability: an import is one transaction. A repository that is reported as imported is durable.

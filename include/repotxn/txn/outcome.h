@@ -18,7 +18,7 @@ enum class CommitOutcome : uint8_t {
   kCommitted,
   kNotCommitted,
   kUnknown,
-  kPending,  // only from Store::OutcomeOf: the transaction still lives
+  kPending,  // The transaction with this id still runs. Only OutcomeOf() and Run() of Store return it.
 };
 
 // "committed", "not committed", "unknown", "pending".

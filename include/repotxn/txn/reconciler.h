@@ -48,12 +48,12 @@ struct Discrepancy {
 };
 
 struct ReconcileOptions {
-  // Looks, reports, counts; does nothing.
+  // Only reports the differences.
   bool dry_run = false;
-  // Consecutive rounds, this one included, that must have seen a discrepancy, and the time since the first.
+  // A difference is repaired once this many consecutive rounds have seen it, and `grace` has passed since the first.
   int misses_min = 3;
   absl::Duration grace = absl::Minutes(30);
-  // Most acts of one round.
+  // The most repairs in one round.
   int acts_max = 10;
 };
 

@@ -17,6 +17,8 @@
 // lag behind; stock Git may read them directly only after Close() or `repotxn recover`, and must never write them.
 // Storage that reports a sync it did not do is beyond what can be promised.
 //
+// The calls of Store are not part of a transaction, so nothing protects what they read from a concurrent commit.
+//
 // Thread-safe.
 #ifndef REPOTXN_TXN_STORE_H_
 #define REPOTXN_TXN_STORE_H_
@@ -68,15 +70,17 @@ class Replica;
 struct Replication;
 
 struct StoreOptions {
-  // Make a new store in an empty (or absent) root; otherwise opening one that is not there is kNotFound.
+  // Creates a store if the directory is empty or missing. Otherwise Open() then gives kNotFound.
   bool create_if_missing = false;
-  // Bytes of a log segment. [64 KiB, 1 GiB]. An entry may fill a quarter, so below 4 MiB all nodes need the same value.
+  // The size of a log file, from 64 KiB to 1 GiB. An entry may fill a quarter of one, so below 4 MiB all nodes of a
+  // cluster need the same value.
   int64_t segment_bytes = 64 << 20;
-  // A checkpoint is taken after this many bytes of log and payload, or after this time. It is also taken when the log and the
-  // files written reach overlay_bytes_high, because recovery keeps them in memory.
+  // A checkpoint is taken after this many bytes of log and new data, or after checkpoint_interval. It is also taken
+  // when the log and the written files reach overlay_bytes_high, because recovery keeps them in memory.
   int64_t checkpoint_log_bytes = 256 << 20;
   absl::Duration checkpoint_interval = absl::Minutes(5);
-  // Pause between rounds of the background materializer. After a long round it is up to four times as long.
+  // The pause between rounds of writing committed changes to the repositories' directories. After a long round it is up
+  // to four times as long.
   absl::Duration materialize_interval = absl::Milliseconds(50);
   // A repository with more loose refs than this in its newest state is packed. If its packed-refs exceeds 1 MiB, the
   // background first waits a while for more of them (docs/internals/packs.md).
@@ -89,40 +93,46 @@ struct StoreOptions {
   // Each push under way may take about 40 MiB of memory. Small packs that hold 16 times as much together are merged
   // without a child as well. [0, 2^24]; 0: children do all of it.
   int64_t small_pack_bytes_max = 1 << 20;
-  // What the background keeps in order, and when; rules in txn/housekeeping_plan.h. Period of the rounds over all
-  // repositories, the first one after the opening; zero: none.
+  // The time between rounds of housekeeping over all repositories, and from Open() to the first. Zero turns them off.
+  // txn/housekeeping_plan.h says when a task is due.
   absl::Duration housekeeping_interval = absl::Hours(1);
   // Repositories on which the background works at once. [1, 64].
   int housekeeping_concurrency = 1;
   // A repack removes objects that have been unreachable for longer. gc.pruneExpire can extend it for a repository.
   absl::Duration unreachable_grace = absl::Hours(14 * 24);
-  // Least time between two repacks of a repository; and that packs may be younger than its indexes.
+  // The least time between routine repacks of a repository.
   absl::Duration repack_interval = absl::Hours(24);
+  // New indexes are due when a pack has been left out of them for this long.
   absl::Duration indexes_interval = absl::Hours(24);
   // A transaction with more ref changes than this in a repository writes them straight to packed-refs.
   int direct_pack_refs_min = 64;
-  // Commits between admission and their answers; who comes later waits in the queues of his partitions, in the order of
-  // coming, and partitions take turns. [1, 65535].
+  // How many commits may be in progress, from 1 to 65,535. Others wait in a FIFO queue for each partition, and the
+  // partitions take turns.
   int commits_in_flight_max = 4096;
-  // Commits that may wait so for one partition; beyond it kResourceExhausted at once. 0: nobody waits.
+  // How many commits may wait in one such queue, which may be none. Others get kResourceExhausted at once.
   int admission_queue_max = 4096;
-  // Writers of a key on which one of them has lost line up in Run instead of racing. Off, results
-  // are the same; hot keys burn more retries, and may run out of them.
+  // Writers of a contended key take turns in Run() instead of racing. Without this they need more retries, and may run
+  // out of them.
   bool intent_queue = true;
-  // Bytes of unmaterialized versions: past the first bound batches run back to back, past the second commits are
-  // refused with kResourceExhausted. A quarter of the first also bounds the small packs that wait in memory.
+  // Memory for committed changes that are not yet in the repositories' directories. Above overlay_bytes_high they are
+  // written without a pause. Commits slow down as the memory fills, and get kResourceExhausted above overlay_bytes_max.
+  // Small packs that wait in memory have a quarter of overlay_bytes_high besides.
   int64_t overlay_bytes_high = 256 << 20;
   int64_t overlay_bytes_max = 1 << 30;
-  // Bytes that are kept only for the snapshots of open transactions: versions that are on disk already, and the
-  // conflict history. Past one of these bounds the transactions with the oldest snapshot are ended (kAborted, "too
-  // old"), so that one that was forgotten does not fill the memory of all. Checked by the background work.
+  // Memory for what only open transactions still need: old versions of data, and in history_bytes_max the history for
+  // conflict checks. Beyond either limit, the store aborts the transactions with the oldest snapshot (kAborted, with
+  // the rule kTooOld), so that a forgotten one cannot exhaust the memory.
+  // It spares RepackObjects(), MergePacks(), WriteDerivedIndexes(), CreatePool() and UnlinkAlternate(), whose snapshot
+  // it moves forward as Extend() does, unless the transaction has an uncaptured write snapshot. A download by
+  // ReadBlobStream() or txn::RunGit() goes on, unless it stages changes. See also Transaction::RunOnce().
   int64_t old_versions_bytes_max = 512 << 20;
   int64_t history_bytes_max = 512 << 20;
-  // A transaction that nobody has called for so long, and for which no Git child works, is ended (kAborted) by the
-  // background work. Its id is fenced. InfiniteDuration: never.
+  // A transaction that has had no call and no running Git process for this long is aborted (kAborted), and its id can
+  // no longer commit. InfiniteDuration turns that off.
   absl::Duration idle_lease = absl::Minutes(10);
-  // Unused repositories stay in memory, their refs above all, up to 128 MiB together; the least recently used go first. One that
-  // nobody has used for this long goes in any case, within another minute. Whoever asks next reads it again.
+  // Unused repositories stay in memory, above all their refs, up to 128 MiB together; the least recently used go first.
+  // One that nobody has used for this long goes in any case, within another minute. The packs of an unused repository
+  // are closed within a minute even if it stays.
   absl::Duration unused_repositories_kept = absl::InfiniteDuration();
   // How long outcomes of transactions and request ids can be asked for.
   absl::Duration outcome_retention = absl::Hours(24);
@@ -164,7 +174,8 @@ struct StoreOptions {
   bool take_compact_format = true;
 };
 
-// Seams a store stands on; all must outlive it and its handles, and none may throw. Defaults are the machine's.
+// What a store runs on, for tests that bring their own file system, clock or random numbers. All must outlive the store
+// and its handles, and none may throw. The defaults are those of the machine.
 struct Environment {
   storage::FileSystem* file_system = nullptr;  // rooted at the store
   storage::Clock* clock = nullptr;
@@ -180,18 +191,20 @@ struct Environment {
 };
 
 struct BeginOptions {
-  // Opened at begin; kNotFound when one is absent.
+  // Paths to open at the start, which gives kNotFound if one is missing. Any other repository can be opened later.
   std::vector<RepositoryPath> repositories;
+  // With kReadOnly, writes fail with kPermissionDenied.
   Access access = Access::kReadWrite;
-  // A commit that is not admitted by then is kDeadlineExceeded, not committed. One that is admitted goes on whatever
-  // happens; its caller may get kDeadlineExceeded with outcome *unknown*, and OutcomeOf() tells (pending, then what it
-  // became). A committer that just writes the log for others and itself answers when that is done.
+  // Ends the transaction and its Git processes with kDeadlineExceeded. A commit that has been admitted to the log by
+  // then goes on. Its caller may get the outcome kUnknown, and OutcomeOf() has the answer later. A caller that is just
+  // writing the log, for others too, returns when that is done.
   absl::Time deadline = absl::InfiniteFuture();
   // The same with kCancelled, from the moment in which its source is told to stop.
   storage::CancellationToken cancellation;
-  // At most 200 bytes. A second commit with it finds the first and returns its outcome.
+  // Makes it safe to repeat a request: a second commit with this id returns the outcome of the first. At most 200
+  // bytes.
   std::string request_id;
-  // Begins when this entry is visible here, for who was told of it by another node; bounded by `deadline`.
+  // Waits until this LSN is visible on this node. Only `deadline` bounds the wait, so set that too.
   wal::Lsn at_least;
   // From Store::NewTransactionId; zero: drawn at begin. kFailedPrecondition for an id that committed, that OutcomeOf() has
   // answered for, or that is older than both outcome_retention and an hour. After an abort the id may be used again.
@@ -208,8 +221,9 @@ struct ReadOptions {
 };
 
 struct RunOptions {
+  // The options of every attempt.
   BeginOptions begin;
-  // Replays of the body after kAborted.
+  // How often the body may run again after kAborted.
   int retries_max = 3;
   // Promises that no earlier call has used `begin.transaction_id`. Otherwise a node that cannot reach etcd reports a failure
   // as kUnknown, because it cannot tell whether that call has committed.
@@ -307,18 +321,23 @@ class Store {
   // kFailedPrecondition. Nothing else of the store or its handles may be used there.
   ~Store();
 
-  // On a cluster node, a read-only transaction first catches up as ReadOptions says. Any other one tries to, unless the node owns
-  // the log.
+  // Starts a transaction that is not retried. On a cluster node, a read-only transaction first catches up as
+  // ReadOptions says. Any other one tries to, unless the node owns the log.
   absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options);
 
-  // Runs `body` in a transaction and commits, replaying the body against a fresh snapshot on kAborted: retries_max
-  // times, after 10, 20, 40 ms with jitter, each when the conflicting entry is committed or failed. A body that returns
-  // an error ends the call: not committed, with that status. But if the memory limit has ended an attempt that opened a write
-  // snapshot, Git may have missed packs there, so the body is replayed. The transaction id is the same in every attempt. Deadline
-  // and cancellation of `options.begin` hold for the whole call, its pauses included.
-  // With a transaction id that was used before, the body does not run and the result is the outcome of that transaction:
-  // kPending while it lives, and kUnknown if the outcome has expired or cannot be read.
-  // An exception from `body` aborts the transaction, unless the body has committed it, and reaches the caller.
+  // Calls `body` in a transaction, and commits if it returns OK. After kAborted from either, it calls the body again on
+  // a new snapshot, up to `retries_max` times. Each retry waits until the winner has committed or failed, and pauses
+  // with exponential backoff. All attempts have the same transaction id, and the deadline and cancellation hold for the
+  // whole call.
+  //
+  // Any other error of the body ends the call, and nothing commits. But if the memory limit has ended an attempt that
+  // opened a write snapshot, Git may have missed packs there, so the body is retried. If the body itself commits, that
+  // is the result, whatever the body returns. An exception from the body aborts the transaction, unless the body has
+  // committed it, and reaches the caller.
+  //
+  // With a transaction id that was used before, the body does not run and the result is the outcome of that
+  // transaction: kPending while it runs, and kUnknown if the outcome has expired or cannot be read, as in a closed
+  // store.
   CommitResult Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body);
 
   // Asks for the outcome of a transaction or request. kPending while it lives. kNotCommitted only after the id was
@@ -328,18 +347,21 @@ class Store {
   // changed nothing is kCommitted at LSN zero. Until somebody asks, only its node knows it, durably from the next checkpoint or
   // Close() on; give it a request id if it has to survive a crash or a fail-over.
   CommitResult OutcomeOf(const TransactionId& id);
-  // `issued_at`: when the caller used the request id; it decides whether the outcome can still be known. The fence of a
-  // request id is durable.
+  // The same for a request id. `issued_at` is when you used the id, which tells an expired outcome from a request that
+  // never committed. After the answer kNotCommitted the id can never commit, even after a restart.
   CommitResult OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at);
 
+  // Makes an id for BeginOptions, which you can save before the commit.
   TransactionId NewTransactionId();
-  // Staging for new objects of transaction `id` for a repository at `path`; when there is none, for a new one of
-  // `format_if_absent` that the same transaction creates.
+  // Makes a place to receive a pack for the transaction `id` and the repository at `path`; see Transaction::AddPack().
+  // `format_if_absent` applies if that transaction is to create the repository.
   absl::StatusOr<std::shared_ptr<ObjectStaging>> StageObjects(const TransactionId& id, const RepositoryPath& path,
                                                               ObjectFormat format_if_absent);
 
-  // A shared directory that shows the repository at the newest committed LSN or later. kNotFound when absent.
-  // While the pointer is held, the files of the repository and its pools stay on disk as with KeepFilesOf().
+  // The next six calls keep data on disk while you hold their result, even through a prune. They abort no transaction.
+  //
+  // Returns a bare repository that shows every commit so far, and keeps its files as KeepFilesOf() does. Use it as
+  // GIT_DIR, and never write there, because other readers share it. kNotFound: there is no such repository.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
   // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
   // held and the store is open.
@@ -354,7 +376,8 @@ class Store {
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> PinObjectsOf(const RepositoryPath& path, const ReadOptions& options = {});
 
-  // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
+  // Lists up to `limit` repositories whose paths start with `prefix`, sorted by path, at the newest committed LSN.
+  // `after` is "" or the last path of the previous page.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,
                                                               int limit, const ReadOptions& options = {});
   // Deleted repositories that are not purged yet, oldest first, each with the path it had. Their directories still exist.
@@ -378,22 +401,23 @@ class Store {
   absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
   // All of them, by name, the dropped ones too.
   std::vector<ConsumerInfo> ListConsumers() const;
-  // The entries behind what the consumer has acknowledged, in LSN order without gaps; waits for the first one. Empty when
-  // options.wait passed first. One call at a time for each consumer.
+  // Returns the entries after the last acknowledged one, in LSN order and without gaps. It waits for the first, and
+  // returns none if `options.wait` passes.
   //
   // Errors
-  //   kOutOfRange          it lagged too far or was lost, and is dropped; payload "acknowledged_lsn" tells where it stood.
-  //   kNotFound            no such consumer, or removed meanwhile.
-  //   kCancelled           InterruptConsumer().
-  //   kUnavailable         the store closes, or takes no more entries after a fault, or only another node has the next one.
-  //   kFailedPrecondition  another call for it is under way.
+  //   kOutOfRange          the consumer has missed entries, because it lagged too far or was lost, and is dropped. The
+  //                        payload "acknowledged_lsn" tells where it stood.
+  //   kNotFound            there is no such consumer, or it was removed meanwhile.
+  //   kCancelled           InterruptConsumer() was called.
+  //   kUnavailable         the store is closing or has stopped after a fault, or only another node has the next entry.
+  //   kFailedPrecondition  another call is reading this consumer.
   //   kDataLoss            the log, or the content of a large file, is damaged there.
   absl::StatusOr<std::vector<ConsumedEntry>> NextEntries(absl::string_view name, const NextOptions& options);
-  // The owner has done with every entry up to `lsn`. Durable at the next checkpoint at the latest; until then a crash may
-  // bring entries again. Errors: kFailedPrecondition not delivered since the store was opened; kNotFound; kOutOfRange
-  // dropped; kUnavailable closing.
+  // Marks the entries up to `lsn` as handled. That is durable by the next checkpoint; until then a crash may deliver
+  // them again. Errors: kFailedPrecondition if that entry was not delivered since the store was opened; kNotFound;
+  // kOutOfRange if the consumer has missed entries; kUnavailable if the store is closing.
   absl::Status AcknowledgeEntries(absl::string_view name, wal::Lsn lsn);
-  // Removes a consumer, durably, whatever its state: the owner's word that it knows of a drop as well. kNotFound.
+  // Removes a consumer durably, also one that has missed entries. kNotFound: there is none of this name.
   absl::Status DropConsumer(absl::string_view name);
   // Ends the wait of NextEntries() that is under way for this consumer, or else the next call, once. kNotFound.
   absl::Status InterruptConsumer(absl::string_view name);
@@ -416,18 +440,19 @@ class Store {
   // Errors
   //   kInvalidArgument     `source` is outside the root, or one of the store's own directories.
   //   kNotFound            there is no such directory.
-  //   kFailedPrecondition  it cannot be adopted; the message names the first reason and their number, a dry run all.
+  //   kFailedPrecondition  the store is in a cluster, `source` is a file or a symlink, or the repository needs a fix. The
+  //                        message gives the first reason and their number, and a dry run reports all.
   //   kAlreadyExists       `path` is taken.
   // After these the repository is untouched. After any other the adoption may have happened: look `path` up.
   absl::StatusOr<AdoptionReport> Adopt(absl::string_view source, const RepositoryPath& path,
                                        const AdoptOptions& options);
-  // The same for every bare repository at or below `root`; each gets its path below `root`, behind `prefix` (empty, or a
-  // group). One report each, by source: those with refusals, and all that borrow from one another with them, are
-  // untouched. An error ends the work; what was adopted by then stays.
+  // Adopts every bare repository at or below `root`. Each gets its relative path, below the group `prefix`, which may
+  // be "". Check is_adopted() and `refusals` in each report: a repository with refusals is left untouched, as are all
+  // that share objects with it. After an error, those adopted so far stay.
   absl::StatusOr<std::vector<AdoptionReport>> AdoptTree(absl::string_view root, absl::string_view prefix,
                                                         const AdoptOptions& options);
 
-  // Gives a repository back: it leaves the store, and its directory, with what its adoption set aside, is moved to `target`
+  // A live or deleted repository leaves the store: its directory, with what its adoption set aside, is moved to `target`
   // (below the root, not there yet). Atomic, also across a crash, and durable when it returns OK. It does not wait for
   // readers: older transactions get kAborted when they need the directory, and Git children that read it fail.
   //
@@ -452,10 +477,11 @@ class Store {
   Imports* imports();         // txn/import.h
   RefHistory* ref_history();  // txn/ref_history.h
 
+  // The newest commit that is visible on this node.
   wal::Lsn committed_lsn() const;
-  // For a reader who must not miss anything that was acknowledged before he asked, by whichever node: an entry that is not older
-  // (BeginOptions::at_least, here or on another node). Readers share the question to the sequencer; on one node there is none.
-  // kUnavailable: this node does not own the log, or the sequencer does not answer.
+  // Returns an LSN that includes every commit that any node has acknowledged, for BeginOptions::at_least on any node.
+  // In a cluster, concurrent callers share one request to etcd.
+  // kUnavailable: etcd does not answer, or this node is not the owner; use cluster::Node::ReadBarrier() there.
   absl::StatusOr<wal::Lsn> ReadBarrier();
   // kFailedPrecondition if this is the directory of a cluster node, opened without `Replication`. It can be read, and every commit
   // that changes something is refused with this status.
@@ -465,17 +491,20 @@ class Store {
   StoreId incarnation() const;
   StoreMetrics Metrics() const;
   RecoveryReport recovery_report() const;
-  // Descriptor of LOCK, which Git children inherit; -1 in memory. Close() kills those that the library has started.
+  // The descriptor of the store's lock file, for objects::GitCommand::lock_fd, or -1 for a store in memory. Close()
+  // kills the Git processes that the library has started with it.
   int lock_descriptor() const;
-  // Not OK once the store takes no more writes, after a failed sync.
+  // Returns the failure that has stopped writes, such as a failed sync, or OK. Reads go on. Close the store, check the
+  // disk, and open it again.
   absl::Status Health() const;
   // Why writes would fail now, or OK. Beyond Health() it reports conditions that clear by themselves: a full or read-only disk,
   // and failing background work. A repository that is set aside does not count. Writes a small probe file.
+  // It knows nothing of the owner or of etcd, so in a cluster also call cluster::Node::CheckWritable().
   absl::Status Readiness();
   // Describes each file of a repository, outside objects/, that is missing or differs from what was committed. Files that the
   // store has not written are compared from the first call on. With `accept` their present state counts as right afterwards,
   // durably from the next checkpoint. Refs and files that disagree with the inventory are accepted as by AcceptDamage().
-  // Always empty on a replica, which repairs itself instead. kNotFound.
+  // It also works on a deleted repository. On a cluster node the result is always empty, so use Scrub(). kNotFound.
   absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept = false);
 
   // The size of a repository according to its newest inventory. Reads no file of the repository, so it works on a damaged one.
@@ -487,28 +516,33 @@ class Store {
   absl::Status EstablishInventories();
   // Logs what this node's disk holds as the inventory, which unblocks the repository, and returns the differences. Durable on
   // success. Open transactions that use the repository are aborted, other nodes adopt the state, and the log archive needs a new
-  // backup. Errors: kNotFound; kDataLoss the refs cannot be read; otherwise as above.
+  // backup. The repository may be deleted. Errors: kNotFound; kDataLoss the refs cannot be read; otherwise as above.
   absl::StatusOr<std::vector<FileDamage>> AcceptDamage(const RepositoryId& id, Accepted what);
 
-  // Writes everything committed into the repositories (not synced).
+  // Writes the committed changes to the repositories' directories, without syncing them.
   absl::Status Materialize();
-  // Materializes, syncs, advances the applied LSN and trims the log.
+  // Writes and syncs them, and trims the log. Commits are durable without either call.
   absl::Status Checkpoint();
-  // One round of what the background thread does.
+  // Does one round of the background work and runs the due commit callbacks, for a store without
+  // StoreOptions::background_thread.
   absl::Status RunBackgroundWork();
 
-  // Housekeeping (txn/housekeeping_plan.h, txn/housekeeping_status.h); what is remembered is since opening. kNotFound: no
-  // repository is at `path`.
+  // Housekeeping; see txn/housekeeping_plan.h and txn/housekeeping_status.h. Each task runs in a transaction of its
+  // own. kNotFound: no repository is at `path`.
   //
-  // One round over all repositories, as the background does, paused or not: what each needs. The first task that failed;
-  // one that something stood in the way of is told by HousekeepingStatus() alone.
+  // Runs the due tasks of all repositories, even during a pause, and returns the first failure. A task that was only
+  // put off shows in HousekeepingStatus() instead.
   absl::Status RunHousekeeping();
-  // Looks what a repository needs.
+  // Returns the repository's sizes, and each due task with its reason.
   absl::StatusOr<HousekeepingPlan> PlanHousekeeping(const RepositoryPath& path);
-  // Does tasks here and now, paused or not, and returns a result for each. If one does not succeed, the others still run, and
-  // the call fails with its status. A task that is under way already is kAborted; other tasks of the repository may run beside
-  // this. kInvalidArgument: the run contradicts itself.
+  // Runs tasks now, even during a pause, and returns a result for each. If one does not succeed, the others still run,
+  // and the call fails with its status. A task that is already running is kAborted, but other tasks of the repository
+  // may run beside this call. kInvalidArgument: the fields of `run` contradict each other.
+  //
+  // With a `grace` of zero it prunes the repository's own unreachable objects now, unless a borrower needs them. All
+  // that the founder of a fork network had is in the pool, so repeat the call with the pool's path.
   absl::StatusOr<std::vector<TaskResult>> RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run);
+  // Tell which tasks are due or running, and their last results since the store was opened.
   absl::StatusOr<RepositoryHousekeeping> HousekeepingStatus(const RepositoryPath& path);
   HousekeepingOverview HousekeepingStatus();
   // While paused the background begins no task. It holds until it is changed, also across a restart, and in a cluster for
@@ -518,11 +552,12 @@ class Store {
   // kUnavailable it does not answer, and the change may still take effect. If a single node cannot store the change, it
   // returns the error, and the change holds until a restart. kFailedPrecondition: see CheckNotOutsideCluster().
   absl::Status SetHousekeepingPaused(bool is_paused);
-  // For who is about to close: calls off the tasks under way (kCancelled), and none begins any more. Each can simply be run again.
+  // Cancels the running tasks and scrubs (kCancelled), and starts no more. Call it before Close() for a quick shutdown.
+  // A cancelled task can simply be run again.
   void StopHousekeeping();
 
   // Verifies this node's log, catalogue and repositories with stock Git, while commits and reads go on (txn/verify.h).
-  // Damage is a finding, not an error. Repairs nothing.
+  // Damage is a finding, not an error. It repairs nothing, has no rate limit, and may skip repositories that come or go meanwhile.
   //
   // Errors: kNotFound no such repository; kInvalidArgument accepting without a repository; kCancelled;
   // kUnavailable the store closes or its log has stopped;
@@ -540,8 +575,9 @@ class Store {
   ScrubOverview ScrubStatus();
   // After a failed read: has the background scrub the repository and its pools soon. Does not wait.
   void SuspectDamage(const RepositoryPath& path);
-  // After a fetch that seemed to succeed. Git sends packed objects unchecked, so the background spends up to 1 % of a core on
-  // scrubbing what was fetched last. Does not wait.
+  // Offers the repository for an early scrub, and does not wait. Call it after a fetch that you served without
+  // protocol::Server. Git sends packed objects unchecked, so the store spends up to 1 % of a core on scrubbing what was
+  // fetched last.
   void NoteFetched(const RepositoryPath& path);
 
   // Admits nothing more, ends open transactions and Git children, materializes, checkpoints, writes CLEAN and

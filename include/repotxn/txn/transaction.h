@@ -5,13 +5,24 @@
 //     return txn.UpdateRef(id, {.name = name, .value = refs::RefValue::Object(oid)});
 //   });
 //
-// Reads are served at snapshot_lsn(), merged with the transaction's own staged writes; each read is declared and
-// checked at commit (serializable over declared reads). Nothing staged is visible to anyone before commit, no lock is
-// held in between, and a transaction that is dropped leaves nothing behind.
+// Each call sees the store at snapshot_lsn(), together with what the transaction has staged. Nobody else sees a staged
+// change before the commit, and no lock is held until then. A call that fails stages nothing, and a transaction that is
+// destroyed leaves nothing behind.
+//
+// Conflicts. The transaction records what it reads, even if it finds nothing; the comments call that a declared read.
+// The commit fails with kAborted if another commit has changed, since the snapshot, something that this one has read or
+// written. A call on a repository also conflicts with deleting it, moving it and making it read-only.
+// A transaction that changes nothing is serialized at its snapshot, and its commit has no such conflicts.
+// docs/library/transactions.md explains the rule, and docs/internals/invariants.md lists the locks of each call.
+//
+// Give a call that repacks, merges or indexes packs, or that changes what a repository borrows from, a transaction of
+// its own. Beside other changes it may be refused with kFailedPrecondition, or leave their new packs as they are.
+// Likewise, commit a new repository before you move or delete it, and any change of a repository before you fork it.
 //
 // Errors, common to all calls
-//   kInvalidArgument     malformed name, path or value; nothing staged. Never retry.
-//   kNotFound            the repository, ref or file is absent at the snapshot.
+//   kInvalidArgument     a name, path, key, value or file is malformed, or beyond its limit (docs/reference/limits.md).
+//   kNotFound            the repository is missing or deleted at the snapshot, or the file is missing.
+//   kResourceExhausted   the transaction as a whole is too large, or the disk is full.
 //   kPermissionDenied    a write in a read-only transaction.
 //   kFailedPrecondition  the transaction has ended (Commit or Abort was called), or an expected old value differs.
 //   kAborted             a conflict with a concurrent commit, which any call may report (locks::ConflictDetailOf()); or
@@ -64,7 +75,8 @@ struct WriteSnapshotOptions;
 
 enum class Access : uint8_t { kReadOnly, kReadWrite };
 
-// One file of a repository: its content and permission bits.
+// The content and the permission bits of one of a bare repository's own files. A hook is `hooks/NAME`, or a script or
+// program that is named NAME or lies in `NAME.d/`.
 struct FileValue {
   // With this mode, PutFile() keeps that of an existing file, gives a new hook 0755, and refuses a hook that would stay
   // switched off. Its permission bits are 0644, so `mode |= 0111` gives 0755.
@@ -92,13 +104,16 @@ struct RepositoryInfo {
 };
 
 struct CreateOptions {
+  // The hash function of its objects.
   ObjectFormat format = ObjectFormat::kSha1;
+  // The branch that HEAD names.
   std::string head_target = "refs/heads/main";
-  // Reftable has the needs and the errors of Transaction::SetRefFormat().
+  // How its refs are stored. kReftable has the requirements and the errors of Transaction::SetRefFormat().
   RefFormat ref_format = RefFormat::kFiles;
 };
 
 struct PackMergeOptions {
+  // Merges the large packs too.
   bool all = false;
 };
 // What a merge does.
@@ -110,8 +125,10 @@ struct PackMerge {
 };
 
 struct RepackOptions {
-  // Objects that a repack, this one included, first found unreachable before this time are removed, unless one that stays
-  // names them. InfinitePast: none.
+  // Prunes the objects that a repack, this one included, first found unreachable before this time, unless an object
+  // that stays names them. InfinitePast prunes none, and InfiniteFuture all that the next two fields do not keep. While
+  // the repository or a borrower has no inventory, nothing is pruned; without `honors_prune_expire`, the call then
+  // fails with kFailedPrecondition.
   absl::Time expire_before = absl::InfinitePast();
   // Keeps them longer if gc.pruneExpire or extensions.preciousObjects of the repository or of a borrower says so.
   bool honors_prune_expire = true;
@@ -146,7 +163,7 @@ struct DerivedIndexes {
 struct ForkOptions {
   // Refs that the fork begins with: those whose names begin with one of these. HEAD comes along if it is symbolic.
   std::vector<std::string> ref_prefixes = {"refs/heads/", "refs/tags/"};
-  // Unset: that of the source.
+  // How the fork stores its refs. Unset: as the source does.
   std::optional<RefFormat> ref_format = std::nullopt;
   // The source joins a fork network first, unless it is in one (txn/fork_network.h). False asks for a plain fork, which borrows from
   // the source itself: whoever can read the fork can then read, by id, all that the source gets later.
@@ -160,8 +177,9 @@ struct GroupEntry {
   friend bool operator==(const GroupEntry&, const GroupEntry&) = default;
 };
 
-// Where a key lives: in the store, in a partition, or in a repository (and then it goes when the repository is purged,
-// cannot be reached while it is removed, and meets its deletion).
+// Where a key is kept. The key space of the store is shared by all. That of a partition takes
+// RepositoryInfo::partition, which a repository shares with its forks; C and Go lack it. The keys of a repository
+// cannot be reached while it is deleted. An undelete brings them back, and the purge removes them.
 struct KeySpace {
   uint64_t partition = 0;
   std::optional<RepositoryId> repository;
@@ -182,10 +200,13 @@ class Transaction {
   Transaction(const Transaction&) = delete;
   Transaction& operator=(const Transaction&) = delete;
 
+  // The id is the same in every attempt of Store::Run().
   const TransactionId& id() const;
+  // The last commit that the transaction sees.
   wal::Lsn snapshot_lsn() const;
 
-  // In a replay by Store::Run: the conflict that the attempt before lost with (kAborted with its detail); else OK.
+  // The conflict that the previous attempt of Store::Run() lost, or OK. It has the locks::ConflictDetail, but only the
+  // reason as its message.
   const absl::Status& previous_conflict() const;
 
   // Moves the snapshot of the whole transaction, all its repositories included, to the newest committed LSN, when
@@ -193,48 +214,58 @@ class Transaction {
   // it was.
   absl::Status Extend();
 
-  // Catalogue. A path that is looked up, found or not, is a declared read.
+  // Looks up a path, which is a declared read even if nothing is there. The id stays valid in later transactions.
   absl::StatusOr<RepositoryId> OpenRepository(const RepositoryPath& path);
+  // Returns the repository's path, object format and partition.
   absl::StatusOr<RepositoryInfo> Describe(const RepositoryId& id);
-  // Strict: kAlreadyExists when the path is a repository or a group, or a repository stands at one of its ancestors.
-  // Also when something that the store did not make is at that place below repositories/.
-  // Missing ancestors become groups. The id is drawn here.
+  // Creates an empty repository with a new id, and the groups above it that are missing.
+  // kAlreadyExists: the path is a repository or a group, one of its parents is a repository, or something that the
+  // store did not create is at that place below repositories/.
   absl::StatusOr<RepositoryId> CreateRepository(const RepositoryPath& path, const CreateOptions& options);
-  // Idempotent: the repository at `path`, made when there is none. Whoever loses a race gets the winner's in a replay.
+  // Opens the repository at `path`, or creates it. The loser of a race gets the winner's id when it is retried.
   absl::StatusOr<RepositoryId> EnsureRepository(const RepositoryPath& path, const CreateOptions& options);
-  // Takes constant time; the path is free at once. The repository can be brought back until the undelete time has
-  // passed (StoreOptions::undelete_retention), then it is purged.
-  // kFailedPrecondition: live repositories borrow objects from it, or this transaction created it.
+  // Frees the path at once, in constant time. The content and the keys stay until the repository is purged, after
+  // StoreOptions::undelete_retention. It conflicts with any change of the refs, files, packs, keys or members.
+  // kFailedPrecondition: a live repository borrows from it, or this transaction created it.
   absl::Status DeleteRepository(const RepositoryId& id);
-  // kAlreadyExists: as CreateRepository(). Nothing is copied; open readers are not disturbed.
+  // Renames a repository, without copying anything or disturbing its readers. It conflicts with any change of the refs,
+  // files or packs. kAlreadyExists: as for CreateRepository().
   absl::Status MoveRepository(const RepositoryId& id, const RepositoryPath& to);
-  // kNotFound: no repository with this id was deleted, or it was purged. kFailedPrecondition: one that it borrowed from
-  // is gone, or its chain has outgrown the limits of LinkAlternate(). kAlreadyExists: `path` is taken.
+  // Brings back a deleted repository at `path`.
+  // kNotFound: it is not deleted, or it was purged. kFailedPrecondition: one of its pools is deleted, or its chain
+  // would exceed the limits of LinkAlternate(). kAlreadyExists: as for CreateRepository().
   absl::Status UndeleteRepository(const RepositoryId& id, const RepositoryPath& path);
 
-  // Makes `path` and its missing ancestors groups. kAlreadyExists when one of them is a repository.
+  // A group is a directory of repository paths, such as "team" in "team/app". This call creates a group and its
+  // parents, if they are missing. kAlreadyExists: one of them is a repository.
   absl::Status EnsureGroup(absl::string_view path);
-  // kFailedPrecondition while anything lives below.
+  // Removes a group. kNotFound: there is none. kFailedPrecondition: it is not empty.
   absl::Status RemoveGroup(absl::string_view path);
-  // What is directly below a group ("" is the top), by name.
+  // Lists the direct children of a group, sorted by name; "" is the top. kNotFound: there is no such group.
   absl::StatusOr<std::vector<GroupEntry>> ListGroup(absl::string_view path);
 
-  // Alternates. `member` borrows the objects of `pool`, which may borrow itself; a chain has at most 4 links and
-  // reaches at most 64 repositories.
-  // kAlreadyExists: it does already. kFailedPrecondition: a circle, a chain too long, other object formats, or a
-  // shallow commit of the pool whose parents the member lacks and that its own `shallow` file does not list.
+  // Lets `member` borrow the objects of `pool`, through a link that Git calls an alternate. Any repository can be a
+  // pool, and may itself borrow. A repository's chain is the repository with its direct and indirect pools. It is at
+  // most 4 links deep, and has at most 64 repositories.
+  // kAlreadyExists: the link exists. kFailedPrecondition: the link would make a cycle or too long a chain, the object
+  // formats differ, or the pool has a shallow commit whose parents the member lacks and that the member's `shallow`
+  // file does not list.
   absl::Status LinkAlternate(const RepositoryId& member, const RepositoryId& pool);
-  // First copies into `member` every object of the pool that an object of the member names, directly or not, whatever it
-  // takes (Git children run); then the link is gone. Conflicts with whatever adds objects or refs to the member meanwhile.
-  // It also copies what housekeeping keeps for the ref history of the member and its borrowers, so a push can still be undone.
-  // Refs and packs that the transaction staged before this call count too, as do those of the member's borrowers. An object
-  // that it has only looked up stays readable until the commit, and is stored only if a ref or an object names it by then.
-  // The copy ends at the member's shallow commits, unless a borrower needs what is behind them. The commit proves that nothing
-  // is lost, which reads the trees again.
-  // kNotFound: no such link. kDataLoss: an object that is named exists nowhere.
+  // Copies into `member` all that it and its borrowers need from `pool`, and removes the link. That includes what
+  // housekeeping keeps for their ref history, so a push can still be undone, and what the refs and packs that the
+  // transaction has staged need. An object that the transaction has only looked up stays readable until the commit, and
+  // is stored only if a ref or an object names it by then. It starts Git, and conflicts with any push to the member or
+  // its borrowers.
+  //
+  // No history is copied from behind the member's shallow commits, unless a borrower that does not list such a commit
+  // needs it, or a ref or the ref history leads there in another way. The commit reads the trees again, and fails with
+  // kFailedPrecondition if a repository would lose an object that it names.
+  //
+  // kNotFound: there is no such link. kDataLoss: a needed object is missing.
   absl::Status UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool);
-  // Repositories that `id` borrows from directly, in order; and that borrow from it directly.
+  // Lists the pools that `id` borrows from directly, in order.
   absl::StatusOr<std::vector<RepositoryId>> Alternates(const RepositoryId& id);
+  // Lists the live repositories that borrow directly from `pool`.
   absl::StatusOr<std::vector<RepositoryId>> Members(const RepositoryId& pool);
   // A new repository in the partition of `source` that borrows its objects and begins with its refs at the snapshot
   // (they are no declared reads: later pushes to the source do not abort the fork). Refs that the source hides from fetches are
@@ -248,13 +279,16 @@ class Transaction {
   // the transaction has changed the source's refs, added objects to it, or linked it to more than the pool of its network.
   absl::StatusOr<RepositoryId> ForkRepository(const RepositoryId& source, const RepositoryPath& path,
                                               const ForkOptions& options);
-  // A new repository in the partition of `member` that has all its objects and no refs, and from which `member` borrows from now on.
-  // Reads every pack once (digests), copies none: files are linked. Loose objects are packed.
+  // Creates a repository that has all objects of `member` and no refs, in the same partition, and links `member` to it.
+  // It reads each pack once and hard-links it, and packs the loose objects. A concurrent prune of the member need not
+  // conflict, and the pool then has the pruned objects.
+  // Errors: as CreateRepository() and LinkAlternate(); kFailedPrecondition if the member already borrows.
   absl::StatusOr<RepositoryId> CreatePool(const RepositoryId& member, const RepositoryPath& path);
   // Makes the repository a member of a fork network, if it is none, and returns the id of the network's pool. It joins the
   // network that it borrows from indirectly, or else founds one whose pool gets all objects that it can see. Afterwards it
   // borrows from the pool alone, and has what it, its borrowers and their ref history use of its former alternates. If it
   // borrowed before, it conflicts with concurrent pushes to it and to its borrowers. It works on a read-only repository.
+  // When it joins an existing network, its copy ends at shallow commits as that of UnlinkAlternate() does.
   //
   // kFailedPrecondition: it is a pool, the transaction created it, or it borrows and the transaction has changed it, one of
   // its alternates or one of its borrowers. Also as LinkAlternate().
@@ -264,40 +298,44 @@ class Transaction {
   // alternate, or the transaction has changed its packs or links. It conflicts with no push.
   absl::StatusOr<int64_t> SharePacks(const RepositoryId& id);
 
-  // Merges packs of the repository into one, without loss: every object of theirs is in the new pack, reachable or not, and
-  // the old ones are removed; their files go when no older reader is left. Which: those that have to be so that each pack
-  // holds at least twice as many objects as all smaller ones together, or all. Git children run; meets no push, whichever
-  // comes first, only another removal of the same packs. Nothing to merge: no change.
+  // Housekeeping makes this call and the next two for you, in the right order.
   //
-  // A pack with a `.keep` file stays as it is; a multi-pack-index that names a removed pack goes in the same entry.
+  // Joins small packs and loose objects into one pack, and keeps every object, reachable or not. It takes enough packs
+  // that each remaining one has at least twice as many objects as all smaller ones together. Cruft packs and those with
+  // a `.keep` file stay. If there is nothing to merge, it changes nothing.
   //
-  // Errors: kFailedPrecondition the repository is created by the same transaction, or a file of a later Git that names packs
-  // stands in the way; kDataLoss a damaged pack.
+  // The files of the old packs are deleted when their last reader has ended, and a multi-pack index that names one is
+  // removed. The call may start Git. It conflicts with a removal of the same packs and with a new multi-pack index, but
+  // not with a push.
+  //
+  // Errors: kFailedPrecondition if the transaction created the repository, or the repository has a chain of multi-pack
+  // indexes; kDataLoss for a damaged or missing object.
   absl::StatusOr<PackMerge> MergePacks(const RepositoryId& id, const PackMergeOptions& options);
 
-  // Packs the repository anew: the objects that its refs, or any object or ref of a repository that borrows from it, reach go
-  // into one pack; the others into a second with the time of each (a cruft pack), but for those that expire, which are removed.
-  // Closure is proved: nothing that stays, here or in a borrower, names what goes. What a pool has is given up. Git
-  // children run; pushes go on meanwhile, and what they use of the objects to be removed makes it begin anew (kAborted).
+  // Packs what the repository and its borrowers need, drops what its pools have, and prunes the unreachable objects
+  // that have expired. The other unreachable objects go into a cruft pack, which records the age of each. The call
+  // proves that nothing which stays, here or in a borrower, names a pruned object. It starts Git. Pushes go on
+  // meanwhile, and one that uses an object that was to be pruned aborts the repack.
   //
-  // Errors: kFailedPrecondition loose objects are there (MergePacks() first), a `.keep` (nothing expires then), the
-  // repository is created by the same transaction, or packs were rewritten by it already; kDataLoss a missing or damaged
-  // object. At the commit: kFailedPrecondition when objects are lost by it and the transaction changes anything else of any
-  // repository, since that would not be looked at.
+  // Errors: kFailedPrecondition if there are loose objects (call MergePacks() first) or a `.keep` file, or if the
+  // transaction has created the repository or has already rewritten packs; kDataLoss for a damaged or missing object. A
+  // repack that prunes objects, or leaves them to a pool, cannot commit together with a change of any repository's
+  // refs, files, objects, links or path (kFailedPrecondition). Keys may be written.
   absl::StatusOr<Repack> RepackObjects(const RepositoryId& id, const RepackOptions& options);
-  // Brings commit-graph, multi-pack-index and bitmap up to date with refs and packs, and removes damaged or stale parts. Git
-  // children run, and the transaction's snapshot moves forward to the packs that are there; what is pushed after that is
-  // covered the next time, and a concurrent removal of a pack aborts it. A repository that borrows has neither
-  // commit-graph nor bitmap, Git reads its pool's; a shallow one has none either. A pool without refs has no bitmap,
-  // unless it is that of a fork network.
-  // Changes nothing if the transaction has removed packs of the repository: commit a merge or repack first.
+  // Updates the commit-graph, the multi-pack index and the bitmap, and removes their damaged or stale parts. It starts
+  // Git, and moves the snapshot forward as Extend() does. Later pushes are covered the next time, and a concurrent
+  // removal of a pack aborts it. It changes nothing if the transaction has removed packs of the repository, so commit a
+  // merge or a repack first.
   //
-  // Errors: kAborted something that was read has changed; kFailedPrecondition the repository is created by the same
-  // transaction; kDataLoss a missing or damaged object.
+  // A shallow repository gets no commit-graph or bitmap. Nor does one that borrows, because Git reads those of its
+  // pool, unless it has outgrown that pool (docs/server/forks.md). A pool without refs gets no bitmap, unless it is
+  // that of a fork network.
+  //
+  // Errors: kAborted if something that the transaction has read has changed; kFailedPrecondition if the transaction
+  // created the repository; kDataLoss for a damaged or missing object.
   absl::StatusOr<DerivedIndexes> WriteDerivedIndexes(const RepositoryId& id);
 
-  // Refs. Full names. A read of a symbolic ref (also a dangling one) gives its own value, unresolved; absent refs are
-  // RefValue::Absent(), not an error.
+  // Reads a ref by its full name. A symbolic ref is not followed. A missing ref gives RefValue::Absent(), not an error.
   absl::StatusOr<refs::RefValue> ReadRef(const RepositoryId& id, const refs::RefName& name);
   // Refs below refs/ whose names begin with `prefix` (any bytes), sorted; "" is all of them. HEAD is not listed.
   absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> ListRefs(const RepositoryId& id,
@@ -309,9 +347,14 @@ class Transaction {
   absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> ScanRefs(const RepositoryId& id,
                                                                                 absl::string_view prefix,
                                                                                 absl::string_view after, int limit);
-  // kFailedPrecondition: expected old value differs at the snapshot, a directory/file conflict with an existing ref,
-  // the new object is absent (or not a commit, for HEAD or below refs/heads/), or a deletion names a symbolic ref without
-  // `no_deref`. kInvalidArgument: the value is unset or was made from an empty id, such as the commit of a failed merge.
+  // Creates, moves or deletes a ref; see refs/ref_update.h.
+  //
+  // Errors
+  //   kFailedPrecondition  the old value is not `expected`; the object is missing; HEAD or a branch would not name a
+  //                        commit; a ref such as `a` blocks the name `a/b`; or a deletion names a symbolic ref
+  //                        without `no_deref`.
+  //   kInvalidArgument     the value is unset; its id is empty, as after a failed merge, or has another object format;
+  //                        HEAD would be deleted; or a ref would point at itself.
   absl::Status UpdateRef(const RepositoryId& id, const refs::RefUpdate& update);
   // How the repository stores its refs. It makes no difference to the calls above. Counts as a read of `config`.
   absl::StatusOr<RefFormat> ReadRefFormat(const RepositoryId& id);
@@ -323,42 +366,57 @@ class Transaction {
   // or directory named `reftable`, or its `config` cannot be edited; kDataLoss a ref or another file is damaged.
   absl::Status SetRefFormat(const RepositoryId& id, RefFormat format);
 
-  // Files of a repository. Not HEAD, packed-refs, refs/, objects/, logs/, *.lock, gc.pid, or reftable/ in a repository of that
-  // format: kInvalidArgument.
-  // PutFile() and MakeDirectory() create missing parents; kFailedPrecondition when a parent is a file.
-  // A change that would make the repository unreadable to Git is refused (the rules are in docs/reference/limits.md): kInvalidArgument
-  // for a file's path, content or mode; kFailedPrecondition for a removal, a directory, or a `shallow` that exposes a hole.
+  // The next six calls work on the bare repository's own files, such as `config`. For the files of a commit, use
+  // Objects(). The paths HEAD, packed-refs, refs/, objects/, logs/, *.lock and gc.pid are reserved, as is reftable/ in
+  // a repository of that format, and give kInvalidArgument.
+  //
+  // A change that would make the repository unreadable to Git is refused (docs/reference/limits.md). That is
+  // kInvalidArgument for a file's path, content or mode, and kFailedPrecondition for a removal, a directory, or a
+  // `shallow` file with which a repository would lack an object that it names.
+  //
+  // Reads a file. kNotFound: it is missing, or is a directory.
   absl::StatusOr<FileValue> ReadFile(const RepositoryId& id, absl::string_view path);
+  // Writes a file, and creates its parents. kFailedPrecondition: it is a directory, or a parent is a file.
   absl::Status PutFile(const RepositoryId& id, absl::string_view path, FileValue value);
-  // kNotFound when absent.
+  // Removes a file. kNotFound: it is missing, or is a directory.
   absl::Status RemoveFile(const RepositoryId& id, absl::string_view path);
+  // Creates a directory and its parents, if they are missing. kFailedPrecondition: one of them is a file.
   absl::Status MakeDirectory(const RepositoryId& id, absl::string_view path);
-  // kFailedPrecondition when not empty.
+  // Removes a directory. kNotFound: it is missing. kFailedPrecondition: it is not empty, or is a file.
   absl::Status RemoveDirectory(const RepositoryId& id, absl::string_view path);
-  // Names in a directory ("" is the repository itself; HEAD, refs/, objects/ and packed-refs are not listed).
+  // Lists the names in a directory, sorted; "" is the top. HEAD, refs/, objects/ and packed-refs are left out. A
+  // missing directory is not an error.
   absl::StatusOr<std::vector<std::string>> ListDirectory(const RepositoryId& id, absl::string_view path);
 
-  // Key space: rows of the embedder's own, up to kKeyBytesMax and kValueBytesMax. Puts and deletes are blind: they meet
-  // reads of the key, not one another. kNotFound: the repository of the space is absent.
+  // Keys hold your own data, up to kKeyBytesMax and kValueBytesMax. They are ordered bytewise, and must not be empty.
+  // kNotFound: the repository of the key space is missing or deleted.
+  //
+  // Reads a key. The result has no value if the key does not exist.
   absl::StatusOr<std::optional<std::string>> GetKey(const KeySpace& space, absl::string_view key);
+  // These two do not read the key, so concurrent writers do not conflict and the last commit wins. They do abort a
+  // transaction that has read it. Deleting a missing key is not an error.
   absl::Status PutKey(const KeySpace& space, absl::string_view key, absl::string_view value);
   absl::Status DeleteKey(const KeySpace& space, absl::string_view key);
-  // At most `limit` rows with keys in [first, end), in order; an empty `end` is no bound. Protected against phantoms as
-  // far as it looked, also when it found nothing.
+  // Reads at most `limit` keys with their values, in order, from `first` up to but not including `end`. An empty `end`
+  // is no bound, and `limit` must be positive. It conflicts with any write in the range, even if it found nothing, or
+  // only up to the last row if it reached `limit`.
   absl::StatusOr<std::vector<std::pair<std::string, std::string>>> ScanKeys(const KeySpace& space,
                                                                            absl::string_view first,
                                                                            absl::string_view end, int limit);
 
-  // Declares everything in the repository as read: refs, files, keys and objects that are added. For whoever lets a
-  // program read it and cannot say what.
+  // Counts the repository's refs, files, packs and keys as read. Use it if you let a program read the repository, and
+  // cannot tell what that reads.
   absl::Status ReadWholeRepository(const RepositoryId& id);
 
-  // Objects. Existence of an object is a dependency checked again at commit; absence is a hint.
+  // Looks for an object in the repository and its pools. If it is found, the commit checks that it still exists. False
+  // is only a hint, because a concurrent push that brings the object is no conflict.
   absl::StatusOr<bool> ObjectExists(const RepositoryId& id, const ObjectId& oid);
   // Reads and writes commits, trees, blobs and tags: see txn/repository_objects.h. The transaction owns the result.
   absl::StatusOr<RepositoryObjects*> Objects(const RepositoryId& id);
-  // Adds the sealed pack of `staging` (kept alive by the caller until the outcome is known; may be given again to a
-  // replay of the body). A staging without a pack adds nothing. kFailedPrecondition: the repository has a staged pack already.
+  // Adds the sealed pack of `staging`, if it has one. Keep the staging alive until the outcome is known; a retry may
+  // use it again. If an object that the pack needs is pruned meanwhile, the commit fails with kFailedPrecondition.
+  // kInvalidArgument: it was staged for another transaction or object format. kFailedPrecondition: the transaction has
+  // already added a pack to this repository.
   absl::Status AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging);
 
   // Runs `action` at most once in a call of Store::Run, however often the body is played again, and gives the same
@@ -386,16 +444,19 @@ class Transaction {
     return Result(absl::InvalidArgumentError("recorded step result has a different type"));
   }
 
-  // Git children that write (txn/write_snapshot.h): private directories of these repositories, all at one LSN, to which
-  // the snapshot of the whole transaction moves first. They go when the transaction ends.
+  // Makes private copies of these repositories, in which Git may write until the transaction ends. It first moves the
+  // snapshot forward as Extend() does. txn/write_snapshot.h has the errors of this call and the next.
   absl::StatusOr<WriteSnapshot*> OpenWriteSnapshot(std::vector<RepositoryId> ids, const WriteSnapshotOptions& options);
-  // Stages what children left there, once; says what that was, a repository each. Nothing is staged after an error.
+  // Stages what Git has changed in the copies, and returns the changes of each repository. It can succeed only once.
   absl::StatusOr<std::vector<CapturedChanges>> Capture(WriteSnapshot* snapshot);
-  // Lets the transaction commit without what children have left there, or will. No capture can follow.
+  // Lets the transaction commit without the changes in the copies, even those that Git makes later. No capture can
+  // follow.
   absl::Status Discard(WriteSnapshot* snapshot);
 
-  // Facts for the log: who, from where, with which push options.
+  // Records who made the change and from where, for the log, the ref history and the messages of conflicts. The store's
+  // own transactions have the actor "repotxn".
   void SetActor(absl::string_view actor, absl::string_view origin);
+  // Records push options in the log, for consumers.
   void SetPushOptions(std::vector<std::string> options);
 
   // Checks the locks without committing: OK, or kAborted. Unlike a commit, it does not notice a pruned object.
@@ -407,7 +468,8 @@ class Transaction {
   // The locks that a commit would derive now, one per element: "S ref <repository id>/HEAD". For
   // diagnostics; the wording may change between releases. The pack of objects written through Objects() is not listed.
   absl::StatusOr<std::vector<std::string>> DescribeLocks();
-  // Commits. Afterwards the transaction has ended whatever the outcome. See CommitResult.
+  // Commits, and waits until that is durable. The transaction ends whatever the outcome. A second call has the status
+  // kFailedPrecondition and the outcome of the first, or kUnknown while that is pending.
   CommitResult Commit();
   // Commits without waiting for the log. `done` runs exactly once, with the result that Commit() would have returned;
   // kCommitted means durable and visible. A conflict is reported, not retried. `done` may be empty.
@@ -436,6 +498,7 @@ class Transaction {
   //
   // Inside Store::Run() the transaction ends with kFailedPrecondition and commits nothing.
   void CommitAsync(std::function<void(const CommitResult&)> done);
+  // Discards the changes of a transaction that has not ended.
   void Abort();
 
  private:

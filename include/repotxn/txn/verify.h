@@ -30,6 +30,7 @@ struct VerifyOptions {
   bool accept_files = false;
   // Ends the call, and its Git process, with kCancelled.
   storage::CancellationToken cancellation{};
+  // Gets reports of the progress.
   storage::ProgressCallback progress{};
   // Also takes the packs on disk as the right ones, and reports each accepted loss as a note. The
   // objects of a missing pack stay lost. Implies `accept_files`. See Store::AcceptDamage().

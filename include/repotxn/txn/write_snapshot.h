@@ -6,7 +6,7 @@
 //   if (result.exit_code != 0) return absl::FailedPreconditionError("git refused");
 //   return txn.Capture(snapshot).status();
 //
-// For a single command, RunGit() in txn/git_operations.h does all of this in one call.
+// For a single command, txn::RunGit() in txn/git_operations.h does all of this in one call.
 //
 // The directory looks like the repository at lsn(), with what the transaction had staged when it was opened. Every file outside
 // objects/ is a private copy and may be written in place. objects/ is new and borrows the live and the staged objects through its
@@ -41,6 +41,7 @@ namespace repotxn::txn {
 enum class ReadTracking : uint8_t { kCommand, kWholeRepository };
 
 struct WriteSnapshotOptions {
+  // What counts as read; see "Reads" above.
   ReadTracking tracking = ReadTracking::kWholeRepository;
   // Copies of logs/ and FETCH_HEAD, which Git writes in place; without it there are none. A reflog that a child writes
   // makes the capture fail.
