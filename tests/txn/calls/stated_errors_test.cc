@@ -1,5 +1,5 @@
-// Provokes the errors that docs/library/reference.md states, in the order of that page. Those that
-// need damage, a cluster or a full disk have tests of their own.
+// Provokes the errors that the public headers state. Those that need damage, a cluster or a full
+// disk have tests of their own.
 #include <functional>
 #include <memory>
 #include <string>
