@@ -14,6 +14,7 @@
 #include "objects/child/pack_threads.h"
 #include "objects/git_stream.h"
 #include "storage/base/check.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
 #include "txn/calls/object_calls.h"
@@ -22,6 +23,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/written_packs.h"
 
@@ -95,6 +97,17 @@ absl::Status CopyAsPack(ActiveTransaction& txn, const RepositoryId& from, const 
                         std::string revisions) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
                            ObjectScratch::Make(txn, from, /*reads_history=*/true));
+  // Git would otherwise take the history below the target's boundary for present.
+  REPOTXN_ASSIGN_OR_RETURN(std::string shallow, ReadContentOrEmpty(txn, to, "shallow"));
+  if (!shallow.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(Boundary ends, ReadBoundary(txn, from, txn.Find(from)->format()));
+    ends.merge(ParseBoundary(shallow, txn.Find(to)->format()));
+    std::string lines;
+    for (const ObjectId& end : ends) absl::StrAppend(&lines, end.ToHex(), "\n");
+    const storage::StorePath file = scratch.directory() / "shallow";
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(txn.fs(), file));
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(txn.fs(), file, lines));
+  }
   // With a bitmap Git would leave out all that the boundary reaches, which a shallow target lacks.
   objects::GitCommand command = scratch.Command(
       {"pack-objects", "-q", "--revs", "--stdout", "--delta-base-offset", "--no-use-bitmap-index"});
@@ -116,7 +129,6 @@ absl::Status CopyAsPack(ActiveTransaction& txn, const RepositoryId& from, const 
     REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
     return size_t{0};
   };
-  REPOTXN_ASSIGN_OR_RETURN(std::string shallow, ReadContentOrEmpty(txn, to, "shallow"));
   return AddWrittenPack(txn, &txn.changes().repositories.at(to), pack, std::move(shallow)).status();
 }
 

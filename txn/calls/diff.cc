@@ -56,7 +56,7 @@ absl::StatusOr<ComparedTrees> CompareTrees(ObjectView& view, const ObjectId& fro
   if (absl::StrContains(path, '\0')) return objects::InvalidInput("path", path, "no NUL");
   if (!options.path.empty()) REPOTXN_RETURN_IF_ERROR(objects::SplitTreePath(path).status());
   ComparedTrees compared;
-  const ObjectId start = from.empty() ? objects::EmptyTree(view.format()) : from;
+  const ObjectId start = from.empty() || from.IsZero() ? objects::EmptyTree(view.format()) : from;
   REPOTXN_ASSIGN_OR_RETURN(compared.from, view.RequirePeeled(start, objects::ObjectType::kTree));
   REPOTXN_ASSIGN_OR_RETURN(compared.to, view.RequirePeeled(to, objects::ObjectType::kTree));
   std::vector<ChangedFile>& files = compared.files;

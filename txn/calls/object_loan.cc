@@ -11,6 +11,7 @@
 #include "txn/git_operations.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/shallow_rules.h"
+#include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -67,6 +68,8 @@ absl::Status ObjectLoan::Begin() {
     // comes first, so that its open packs and its commit-graph are used.
     REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> pools, LinkGraph(txn).Pools(borrower_id_));
     if (std::ranges::contains(pools, lender_id_)) return absl::OkStatus();
+    // Settle() hides the pending objects for a while, and a lender that is a fork may need these.
+    REPOTXN_RETURN_IF_ERROR(PackPendingObjects(txn, borrower));
     pools.insert(pools.begin(), lender_id_);
     borrower_ = borrower;
     alternates_ = std::exchange(borrower->alternates, std::move(pools));

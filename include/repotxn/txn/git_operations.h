@@ -125,8 +125,9 @@ struct DiffResult {
 };
 
 // Compares two trees, or those of commits or tags, as `git diff-tree -r --find-renames` does. An
-// empty `from` is the empty tree. For a pull request, `from` is the MergeBase(). It ignores replace
-// refs and .gitattributes files, runs no diff driver, and takes a file above 8 MiB for binary.
+// empty or zero `from` is the empty tree. For a pull request, `from` is the MergeBase(). It ignores
+// replace refs and .gitattributes files, runs no diff driver, and takes a file above 8 MiB for
+// binary.
 //
 // Errors: kOutOfRange beyond a limit of `options`, or if the trees that differ, together with the
 // files if Git has to run, exceed 1 GiB; those of RunGit().

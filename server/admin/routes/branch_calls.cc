@@ -37,7 +37,7 @@ absl::StatusOr<TreeEdit> ReadTreeEdit(JsonFields& fields) {
   REPOTXN_ASSIGN_OR_RETURN(std::string path, fields.Bytes("path"));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_deletion, fields.BoolOr("delete", false));
   const int contents = fields.Has("content") + fields.Has("content_base64");
-  const bool sets_only_mode = contents == 0 && fields.Has("mode");
+  const bool sets_only_mode = contents == 0 && fields.Has("mode") && !fields.Has("submodule");
   if (contents + sets_only_mode + is_deletion + fields.Has("from") + fields.Has("submodule") != 1) {
     return FieldError(
         "invalid change: expected either content or \"delete\": true, or else only one of from, "
@@ -53,6 +53,8 @@ absl::StatusOr<TreeEdit> ReadTreeEdit(JsonFields& fields) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string hex, fields.String("submodule"));
     const absl::StatusOr<ObjectId> commit = ObjectId::FromHex(absl::AsciiStrToLower(hex));
     if (!commit.ok()) return FieldError("invalid commit: expected a full id", "submodule");
+    REPOTXN_ASSIGN_OR_RETURN(const std::string mode, fields.StringOr("mode", "160000"));
+    if (mode != "160000") return FieldError("invalid mode of a submodule: expected 160000", "mode");
     return TreeEdit::Set(std::move(path), *commit, EntryMode::kSubmodule);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string mode, fields.StringOr("mode", ""));

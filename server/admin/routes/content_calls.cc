@@ -354,8 +354,10 @@ absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const ShownContent shown, ShownContent::Open(matched, *transaction));
   REPOTXN_RETURN_IF_ERROR(shown.fetchable());
   absl::StatusOr<Reply> body = kRead(matched.call, shown, path);
-  if (absl::IsDataLoss(body.status()) && !txn::IsEvicted(body.status()))
-    matched.store.SuspectDamage(*txn::RepositoryPath::Parse(matched.owner));
+  if (absl::IsDataLoss(body.status()) && !txn::IsEvicted(body.status())) {
+    for (const auto& [opened, id] : matched.opened)
+      matched.store.SuspectDamage(*txn::RepositoryPath::Parse(opened));
+  }
   REPOTXN_RETURN_IF_ERROR(WithSizeCode(body.status()));
   return body;
 }

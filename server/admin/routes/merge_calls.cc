@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/read/object_graph.h"
+#include "objects/write/object_rules.h"
 #include "server/admin/base/error_json.h"
 #include "server/admin/routes/branch_write.h"
 #include "server/admin/routes/routes.h"
@@ -15,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/current_answers.h"
 #include "txn/object_loan.h"
+#include "txn/read_only.h"
 
 namespace repotxn::admin {
 namespace {
@@ -71,6 +73,7 @@ class MergeRequest {
                              Apply(shown.transaction(), shown.id(), tip, theirs, now));
     REPOTXN_RETURN_IF_ERROR(CheckMerged(merge, details));
     if (!is_dry_run_) REPOTXN_RETURN_IF_ERROR(loan.Settle(merge.commit, theirs));
+    if (merge.commit.empty()) REPOTXN_RETURN_IF_ERROR(CheckFields(tip.format(), now));
     return merge.commit;
   }
 
@@ -79,6 +82,17 @@ class MergeRequest {
       : from_(std::move(from)), write_{into} {}
 
   bool is_pick() const { return method_ == "cherry-pick" || method_ == "revert"; }
+
+  // A dry run writes no commit, which is where these are checked otherwise.
+  absl::Status CheckFields(ObjectFormat format, absl::Time now) const {
+    const objects::Commit commit{objects::EmptyTree(format),
+                                 {},
+                                 write_.author.At(now),
+                                 write_.committer.At(now),
+                                 *write_.message};
+    REPOTXN_ASSIGN_OR_RETURN(const std::string text, objects::FormatCommit(commit, format));
+    return objects::CheckNewObject(objects::ObjectType::kCommit, text, format);
+  }
 
   absl::Status ReadMethod(JsonFields& fields) {
     REPOTXN_ASSIGN_OR_RETURN(method_, fields.StringOr("method", "merge"));
@@ -149,6 +163,10 @@ absl::StatusOr<Reply> TryMerge(const Matched& matched, const MergeRequest& reque
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const ShownContent shown, ShownContent::Open(matched, *transaction));
   REPOTXN_RETURN_IF_ERROR(shown.fetchable());
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, txn::IsReadOnly(*transaction, shown.id()));
+  if (is_read_only)
+    return absl::FailedPreconditionError(
+        absl::StrCat("repository ", matched.owner, " is read-only"));
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip, shown.Resolve(request.write().branch.text()));
   REPOTXN_RETURN_IF_ERROR(request.write().CheckExpected(tip));
   Json details = Json::object();

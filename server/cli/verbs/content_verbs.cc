@@ -182,7 +182,8 @@ absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
   } else if (const absl::Status added = AddLocalFile(path, change); !added.ok()) {
     return absl::InvalidArgumentError(
         absl::StrCat("cannot add ", path, " (", added.message(),
-                     "): expected a file below the working directory, or FILE=LOCAL-FILE"));
+                     "): expected a file below the working directory, FILE=LOCAL-FILE, "
+                     "delete:FILE, move:FILE=NEW-FILE, mode:FILE=MODE or submodule:FILE=ID"));
   }
   return change;
 }

@@ -134,6 +134,23 @@ TEST_P(PullRequestTest, TheEndOfAShallowHistoryIsNoRoot) {
   EXPECT_THAT(Pick(tip, tip, {.reverts = true}), StatusIs(Code::kFailedPrecondition));
 }
 
+TEST_P(PullRequestTest, AShallowTargetGetsABranchFromBelowItsBoundary) {
+  const RepositoryId full = id_;
+  const ObjectId end = Commit(base_, {Edit::Put("b", "new\n")});
+  const ObjectId merge = Join(end, Commit(base_, {Edit::Put("side", "side\n")}));
+  Point("refs/heads/main", merge);
+  const RepositoryId shallow = Create("shallow");
+  ASSERT_OK(t_->PutFile(shallow, "shallow", {end.ToHex() + "\n"}));
+  id_ = shallow;
+  for (const ObjectId& tip : {end, merge}) {
+    CommitAndBegin();
+    ASSERT_OK(txn::CopyCommits(*t_, full, shallow, {tip}));
+    EXPECT_THAT(t_->ObjectExists(shallow, base_), IsOkAndHolds(tip == merge));
+    Point("refs/heads/main", tip);
+  }
+  CommitAndFsck();
+}
+
 TEST_P(PullRequestTest, APickIsConvertedToUtf8) {
   const ObjectId tree = Objects().EditTree(base_, {Edit::Put("n", "n")}).value();
   const ObjectId old =
