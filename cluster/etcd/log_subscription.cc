@@ -45,7 +45,7 @@ int LogSubscription::FollowWithoutEtcd(const ReadMissed& missed) {
     followed = rows.ok() ? replica_->FollowRows(*rows).status() : rows.status();
   }
   if (!followed.ok())
-    storage::LogInfo(absl::StrCat("cannot apply entries that etcd lacks: ", followed.message()));
+    storage::LogInfo(absl::StrCat("cannot publish entries that etcd lacks: ", followed.message()));
   return static_cast<int>(log.head().position.lsn.value() - before.value());
 }
 

@@ -138,9 +138,9 @@ NodeReport LocalCondition::Report() {
     (IsOverload(ready) ? report.weakness : report.fault) =
         absl::StrCat("cannot write: ", ready.message());
   } else if (!apply_failure_.ok()) {
-    report.fault = absl::StrCat("cannot apply a committed entry: ", apply_failure_.message());
+    report.fault = absl::StrCat("cannot publish a committed entry: ", apply_failure_.message());
   } else if (replica->is_stalled()) {
-    report.fault = "cannot apply a committed entry";
+    report.fault = "cannot publish a committed entry";
   } else {
     report.refuses_all_writes = false;
     if (set_aside > 0) {

@@ -273,7 +273,7 @@ class BackupPass {
       const Publisher::Wake wake = publisher->AwaitChange(started, kPublicationPoll, never);
       if (wake == Publisher::Wake::kTimedOut) ++timeouts;
       if (wake == Publisher::Wake::kFailed || timeouts == kPublicationPollsMax) {
-        return absl::UnavailableError("the store has stopped applying its log");
+        return absl::UnavailableError("the store has stopped following its log");
       }
     }
     result_.end = publisher->committed_position();

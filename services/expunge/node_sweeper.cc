@@ -107,7 +107,7 @@ absl::StatusOr<NodeAnswer> NodeSweeper::Run(const NodeRequest& request,
   }
   if (parts_.state->committed_lsn() < request.lsn)
     return absl::UnavailableError(
-        absl::StrCat("it has not applied LSN ", request.lsn.value(), " yet"));
+        absl::StrCat("it has not reached LSN ", request.lsn.value(), " yet"));
   if (request.step == Step::kFirstSweep) REPOTXN_RETURN_IF_ERROR(CallListeners(request.repository));
   const bool sweeps = request.step != Step::kLook;
   std::string archive_error;
@@ -247,9 +247,8 @@ void NodeSweeper::NameLogHolders(wal::Lsn last, const std::string& archive_error
   }
   if (answer->holders.size() > before) return;
   answer->holders.push_back({Kind::kLog, "old entries",
-                             parts_.replica != nullptr
-                                 ? "they stay until every node has applied them"
-                                 : "they are not freed yet"});
+                             parts_.replica != nullptr ? "they stay until every node has them"
+                                                       : "they are not freed yet"});
 }
 
 absl::Status NodeSweeper::SearchRepositories(const NodeRequest& request, FileSearch& search,

@@ -187,11 +187,11 @@ absl::Status ReplicaEngine::Apply(const wal::DecodedEntry& entry) {
   absl::Status applied = applier_->ApplyFollowed(entry);  // Changes nothing if it fails.
   is_stalled_.store(!applied.ok());
   if (applied.ok()) return applied;
-  const std::string message = absl::StrCat("committed entry ", entry.lsn.value(), " cannot be applied: ", applied.message());
+  const std::string message = absl::StrCat("committed entry ", entry.lsn.value(), " cannot be published: ", applied.message());
   if (!absl::IsInvalidArgument(applied) && ValidateManifest(entry.manifest).ok()) return absl::UnavailableError(message);
   // The entry is invalid, so no retry helps, and no later entry may become visible.
   storage::LogError(message);
-  pipeline_->Poison(absl::UnavailableError("a committed entry could not be applied"));
+  pipeline_->Poison(absl::UnavailableError("a committed entry could not be published"));
   return applied;
 }
 

@@ -203,7 +203,7 @@ TEST(MetricsTest, ShowsWhereACommitSpendsItsTime) {
   AppendStoreMetrics(store, &text);
   EXPECT_THAT(text, HasSubstr("\nrepotxn_commit_stage_seconds_sum{stage=\"log\"} 0.003000000\n"
                               "repotxn_commit_stage_seconds_count{stage=\"log\"} 1\n"));
-  for (const char* other : {"payload", "wait", "apply"}) {
+  for (const char* other : {"payload", "wait", "publish"}) {
     EXPECT_THAT(text, HasSubstr(absl::StrCat("\nrepotxn_commit_stage_seconds_count{stage=\"", other, "\"} 0\n")));
   }
 }

@@ -78,7 +78,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(const Begi
     if (!state_->publisher()->AwaitCommitted(options.at_least, limit)) {
       REPOTXN_RETURN_IF_ERROR(limit.Check());
       return absl::UnavailableError(
-          "cannot reach the requested LSN: this node has stopped applying entries");
+          "cannot reach the requested LSN: this node has stopped following the log");
     }
   }
   ActiveTransaction::Identity identity{

@@ -103,7 +103,7 @@ const std::vector<admin::OptionSpec>& CommonVerbOptions() {
        "`fork` and `import` the source's format"},
       {"repository", "PATH", "use the keys of a repository, not those of the store"},
       {"request", "ID", "look up a request id instead of a transaction; needs --issued-at"},
-      {"request-id", "ID", "a command repeated with the same id is applied only once"},
+      {"request-id", "ID", "a command repeated with the same id commits only once"},
       {"task", "NAMES", "run a comma-separated list of pack-refs, merge-packs, repack and indexes"},
       {"tree", "", "adopt all bare repositories under SOURCE, into the group PATH if given"},
       {"url", "URL", "refuse unless the node reports this URL"},

@@ -435,7 +435,7 @@ VerbGroup BasicVerbs() {
        {"GET", "cluster/status"},
        {.columns = {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level"}}, kServer},
       {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner", {}, 0, {}},
-       {"GET", "cluster"}, {.list = "members", .columns = {"name", "role", "alive", "applied_lsn", "lag", "url"}}, kServer},
+       {"GET", "cluster"}, {.list = "members", .columns = {"name", "role", "alive", "committed_lsn", "lag", "url"}}, kServer},
       {{{"cluster", "transfer"}, "transfer log ownership to NODE without failing pushes", {"NODE"}, 1, {}},
        {"POST", "cluster/transfer", {}, {{"to", "$1"}}}, {}, kServer},
       {{{"cluster", "add"}, "add a running node as a member once it has caught up", {"NODE"}, 1, {"peer", "url"}},

@@ -198,7 +198,7 @@ void AppendTimesOfCommits(const txn::StoreMetrics& metrics, std::string* out) {
   AppendTimes("repotxn_commit_stage_seconds", "stage=\"payload\",", metrics.payload_staged, out);
   AppendTimes("repotxn_commit_stage_seconds", "stage=\"wait\",", metrics.group_awaited, out);
   AppendTimes("repotxn_commit_stage_seconds", "stage=\"log\",", metrics.group_appended, out);
-  AppendTimes("repotxn_commit_stage_seconds", "stage=\"apply\",", metrics.entry_applied, out);
+  AppendTimes("repotxn_commit_stage_seconds", "stage=\"publish\",", metrics.entry_applied, out);
 }
 
 }  // namespace

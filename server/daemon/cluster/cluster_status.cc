@@ -37,9 +37,9 @@ Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
   if (member.applied_lsn) json["checkpoint_lsn"] = member.applied_lsn->value();
   // For a node that is silent, either may be the newer.
   if (const std::optional<wal::Lsn> known = std::max(member.committed_lsn, member.applied_lsn)) {
-    const uint64_t applied = known->value();
-    json["applied_lsn"] = applied;
-    json["lag"] = head > applied ? head - applied : 0;
+    const uint64_t committed = known->value();
+    json["committed_lsn"] = committed;
+    json["lag"] = head > committed ? head - committed : 0;
   }
   return json;
 }

@@ -242,7 +242,7 @@ absl::Status ReadRouter::Readiness() {
   if (!point->source.IsNone() || CatchUp(point->lsn) || node_->reads()->CanCatchUp()) {
     return absl::OkStatus();
   }
-  return absl::UnavailableError("the node cannot apply new entries");
+  return absl::UnavailableError("the node cannot follow the log");
 }
 
 void ReadRouter::AppendMetrics(std::string* out) const {
