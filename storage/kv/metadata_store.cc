@@ -40,6 +40,7 @@ constexpr size_t kEditOverheadBytes = 8;  // in a WriteBatch; an estimate
 constexpr int kBackgroundJobs = 2;
 constexpr int kOpenFilesMax = 256;
 constexpr double kFilterBitsPerKey = 10;
+// It is fixed, so that a build against RocksDB 7.8 can read the tables of a later one.
 constexpr uint32_t kTableFormatVersion = 5;
 
 rocksdb::Slice SliceOf(absl::string_view view) { return rocksdb::Slice(view.data(), view.size()); }

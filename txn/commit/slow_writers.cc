@@ -12,6 +12,7 @@
 namespace repotxn::txn {
 namespace {
 
+// A shorter attempt loses little by a retry, and others should not wait for a longer one.
 constexpr absl::Duration kSlowAttemptMin = absl::Milliseconds(100);
 constexpr absl::Duration kSlowAttemptMax = absl::Seconds(30);
 // The next attempt may take longer than the last one.

@@ -1,7 +1,10 @@
 // Stages the links and packs of fork networks (txn/fork_network.h). Private to txn/.
 //
 // Invariant: a pool has all that its objects refer to, and a member has, with the pool, all that
-// its objects refer to. So objects are only ever handed on with all that they reach.
+// its objects refer to. So objects are only ever handed on with all that they reach. A conversion
+// therefore hard-links a pack only if the fork reaches all its objects, and copies from the others.
+//
+// The pool's read-only marker repeats its path, from which `rebuild-catalogue` recognizes it.
 //
 // One object serves one call of a transaction, which must outlive it. Unless Keep() is called, the
 // destructor takes back all that it has staged. Not thread-safe.

@@ -10,7 +10,10 @@
 // file or a changed link can depend on it. An object that is there stays there when its pack is
 // replaced.
 //
-// Sizes are those that the files will have on the disk, where room is held back for them.
+// Sizes are those that the files will have on the disk, where room is held back for them. Packs
+// are written, idlest first, once they take three quarters of the bound. No further one waits while
+// fewer than 32,768 inodes or four times the reserve are free, so a full disk shows before a
+// commit.
 //
 // Thread-safe. Its mutex is innermost, and is not held over I/O or a callback.
 #ifndef REPOTXN_TXN_PACKS_PACK_KEEPER_H_

@@ -74,7 +74,8 @@ ShapeTable RefAndKeyShapes() {
                               "}] next complete_since:{lsn:int time reason}"}},
       {"POST repositories/-/restore-refs",
        {"restoreRefs",
-        "outcome transaction_id lsn:int position dry_run:bool warnings:[string] changes:[{" +
+        "outcome transaction_id lsn:int position dry_run:bool warnings:[string] skipped:[string] "
+        "changes:[{" +
             change + "}]",
         "at before ref:bytes dry_run:bool"}},
       {"GET repositories/-/files", {"listFiles", "directory!:bytes entries!:[{name!:bytes}]"}},
