@@ -23,6 +23,9 @@ constexpr int64_t kPayloadLimitMin = 8 << 20;
 
 }  // namespace
 
+// Payload that is kept for other members may take half of the free space. Beyond the limit, the
+// oldest entries that a majority has checkpointed are dropped, and a member that needed them copies
+// the store.
 int64_t PayloadLimit(int64_t free_bytes, bool is_member_absent) {
   return std::clamp(free_bytes / 2, kPayloadLimitMin,
                     is_member_absent ? kAbsentPayloadMax : INT64_MAX);

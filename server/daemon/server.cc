@@ -278,6 +278,7 @@ class Server::Impl {
     handler_.CancelLongCalls();
     absl::Duration grace = options_.stop_grace;
     if (cluster_ != nullptr) {
+      // The handover gets half of the grace, and a write that outlasts that half is refused.
       cluster_->GiveLogAway(grace / 2);
       grace /= 2;
     }

@@ -515,6 +515,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view r
 }
 Imports* Store::imports() { return &impl_->maintenance().imports; }
 
+// In a cluster, a follower that cannot log the entry of this call stops until it is restarted.
 absl::Status Store::Unadopt(const RepositoryId& id, absl::string_view target) {
   return impl_->maintenance().importer.Unadopt(id, target);
 }

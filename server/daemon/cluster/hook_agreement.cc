@@ -37,6 +37,8 @@ std::string DigestOfHooks(const std::string& directory) {
   return all.empty() ? "" : absl::BytesToHexString(storage::Sha256(all));
 }
 
+// A member that is down keeps its vote. If it has not answered since this node started, and its
+// vote would decide, pushes are refused until it answers or the others agree.
 size_t MajorityOf(const HookVotes& votes) {
   return (votes.digests.size() + votes.unknown + votes.abstaining) / 2 + 1;
 }
