@@ -462,6 +462,7 @@ class Store {
   //   kFailedPrecondition  it borrows or lends objects: unlink first. Or it lends to a deleted repository: purge that.
   //   kUnavailable         it is being written or is set aside, or it is deleted and an older snapshot is open: call again.
   // After these nothing has changed. After a disk failure the move may still follow: look the repository up.
+  // A cluster refuses an evicted repository, and a follower that cannot log the entry stops until it is restarted.
   absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
 
   // One round of making the catalogue and the disk agree; see txn/reconciler.h.
