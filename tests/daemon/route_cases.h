@@ -87,6 +87,7 @@ inline std::vector<RouteCase> RouteCases() {
       {"repositories/-/raw", kRead, kInside, "GET" + r + "/-/raw?path=f", 200, post_commit},
       {"repositories/-/tree", kRead, kInside, "GET" + r + "/-/tree", 200, post_commit},
       {"repositories/-/log", kRead, kInside, "GET" + r + "/-/log", 200, post_commit},
+      {"repositories/-/compare", kRead, kInside, "GET" + r + "/-/compare", 200, post_commit},
       {"repositories/-/diff", kRead, kInside, "GET" + r + "/-/diff", 200, post_commit},
       {"repositories/-/archive", kRead, kInside, "GET" + r + "/-/archive", 200, post_commit},
       {"repositories/-/commits", kPush, kInside, post_commit, 201,

@@ -216,8 +216,6 @@ absl::StatusOr<Reply> ListCommits(const Call& call, const ShownContent& shown,
 // Its `next` is the commit `from`, a dot, and that of a log.
 absl::StatusOr<Reply> CompareCommits(const Call& call, const ShownContent& shown,
                                      const std::string& /*path*/) {
-  if (!call.query.contains("to") && !call.query.contains("after"))
-    return FieldError("missing required parameter", "to");
   std::string base = QueryOr(call, "from", "HEAD"), after = QueryOr(call, "after", "");
   if (!after.empty()) {
     base = after.substr(0, after.find('.'));
@@ -230,7 +228,7 @@ absl::StatusOr<Reply> CompareCommits(const Call& call, const ShownContent& shown
       shown.OpenSource(named != call.query.end() ? std::optional(named->second) : std::nullopt));
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId from, shown.ResolveCommit(base));
   REPOTXN_ASSIGN_OR_RETURN(const ContentPage page,
-                           ContentPage::Of(call, source, QueryOr(call, "to", ""), after));
+                           ContentPage::Of(call, source, QueryOr(call, "to", "HEAD"), after));
   const ObjectId& to = page.start.commit;
   txn::ObjectLoan loan(&shown.transaction(), shown.id(), source.id());
   REPOTXN_RETURN_IF_ERROR(loan.Begin());
