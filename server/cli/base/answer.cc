@@ -77,7 +77,7 @@ void WriteFindings(std::ostream& out, const txn::VerifyReport& report) {
   if (report.is_healthy()) {
     out << "everything is fine\n";
   } else {
-    out << report.findings.size() << " things are wrong\n";
+    out << report.findings.size() << (report.findings.size() == 1 ? " thing is" : " things are") << " wrong\n";
   }
 }
 
