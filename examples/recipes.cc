@@ -78,7 +78,7 @@ absl::Status Run(const std::filesystem::path& work, const std::filesystem::path&
   REPOTXN_ASSIGN_OR_RETURN(const auto mirror, txn::RepositoryPath::Parse("mirrors/app"));
 
   // A second run finds the repository there, and only updates the mirror.
-  const absl::Status imported = Import(*store, source, app);
+  absl::Status imported = Import(*store, source, app);
   if (!imported.ok() && !absl::IsAlreadyExists(imported)) return imported;
   REPOTXN_RETURN_IF_ERROR(PullMirror(*store, mirror, source, "file"));
   REPOTXN_ASSIGN_OR_RETURN(const std::string blame, Blame(*store, mirror, "main", "README"));
