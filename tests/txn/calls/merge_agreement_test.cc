@@ -241,7 +241,10 @@ class MergeComparison {
     for (const std::string& path : result->conflicts) absl::StrAppend(&own, path, "\n");
     const std::string said = world_.git().Read("said");
     // Git cannot write its own result of some directory renames into the index.
-    if (!result->succeeded() && said.contains("cache entry has null sha1")) return;
+    if (!result->succeeded() && said.contains("cache entry has null sha1")) {
+      RunStock("git reset -q --hard && git clean -qfdx");
+      return;
+    }
     EXPECT_EQ(own, stock) << said;
     const bool is_conflict = result->outcome == txn::MergeOutcome::kConflict;
     ++outcomes_[call + (result->succeeded() ? " succeeded"
