@@ -77,7 +77,8 @@ void WriteFindings(std::ostream& out, const txn::VerifyReport& report) {
   if (report.is_healthy()) {
     out << "everything is fine\n";
   } else {
-    out << report.findings.size() << (report.findings.size() == 1 ? " thing is" : " things are") << " wrong\n";
+    const size_t count = report.findings.size();
+    out << count << (count == 1 ? " thing is" : " things are") << " wrong\n";
   }
 }
 
