@@ -52,12 +52,9 @@ void WriteText(const AdminVerb& verb, const Json& body, std::ostream& out) {
     return;
   }
   size_t width = 0;
+  for (const auto& [name, value] : body.items()) width = std::max(width, name.size());
   for (const auto& [name, value] : body.items()) {
-    // Scripts compare the lines of `repo show`, so this long name does not move their values.
-    if (name != "borrowed_bytes") width = std::max(width, name.size());
-  }
-  for (const auto& [name, value] : body.items()) {
-    out << Printable(name) << std::string(std::max(width, name.size()) - name.size() + 2, ' ');
+    out << Printable(name) << std::string(width - name.size() + 2, ' ');
     if (!value.is_array()) {
       out << PrintableValue(value) << "\n";
       continue;
