@@ -6,7 +6,7 @@ cmake_minimum_required(VERSION 4.4)
 if(REPOTXN_PREFER_CLANG)
   include(cmake/prefer_clang.cmake)
 endif()
-project(repotxn VERSION 0.8.0 LANGUAGES CXX)
+project(repotxn VERSION 0.9.0 LANGUAGES CXX)
 
 include(cmake/require_compiler.cmake)
 set(CMAKE_CXX_STANDARD 23)
