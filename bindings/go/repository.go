@@ -134,6 +134,16 @@ func (r *Repository) Info() (RepositoryInfo, error) {
 
 // Repositories lists up to limit repositories whose paths have the prefix and sort after "after".
 func (s *Store) Repositories(ctx context.Context, prefix, after string, limit int) ([]RepositoryInfo, error) {
+	if !s.enterConfirm(ctx) {
+		return nil, contextError(ctx)
+	}
+	defer s.leaveConfirm()
+	// The listing catches up by itself, but knows no deadline.
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		if err := s.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+	}
 	var list *C.repotxn_repositories
 	err := s.call(ctx, func(a *arena) *C.repotxn_error {
 		return C.repotxn_repository_list(s.c, a.text(prefix), a.text(after), cCount(limit), &list)

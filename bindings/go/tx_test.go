@@ -138,6 +138,21 @@ func TestConcurrentWritersLoseNoUpdateAndHoldFewThreads(t *testing.T) {
 	}
 }
 
+func TestListingWaitsForItsTurnOutsideTheLibrary(t *testing.T) {
+	store := newStore(t)
+	for len(store.confirmThreads) < cap(store.confirmThreads) {
+		store.confirmThreads <- struct{}{}
+	}
+	ctx, cancel := context.WithTimeout(background, 20*time.Millisecond)
+	defer cancel()
+	is(t, errorOf(store.Repositories(ctx, "", "", 1)), context.DeadlineExceeded)
+	for len(store.confirmThreads) > 0 {
+		store.leaveConfirm()
+	}
+	ok(t, errorOf(store.Repositories(background, "", "", 1)))
+	equal(t, len(store.confirmThreads), 0)
+}
+
 func TestContextEndsATransaction(t *testing.T) {
 	bothWays(t, func(t *testing.T, store *Store, options *TxOptions) {
 		ctx, cancel := context.WithCancel(background)
