@@ -144,6 +144,8 @@ absl::Status CheckSubmoduleSetting(const ConfigEntry& entry) {
       !ConfigBool(entry.value))
     return InvalidInput(".gitmodules fetchRecurseSubmodules", entry.value,
                         "a boolean or on-demand");
+  if (entry.key == "shallow" && !ConfigBool(entry.value))
+    return InvalidInput(".gitmodules shallow", entry.value, "a boolean");
   return absl::OkStatus();
 }
 

@@ -162,14 +162,14 @@ TEST_P(WrittenContentTest, RefusesAGitmodulesThatSomeGitCannotUse) {
   };
   EXPECT_THAT(offer("\xef\xbb\xbf", "path = a"), StatusIs(Code::kInvalidArgument));
   for (const char* setting :
-       {"path", "url", "update = pull", "fetchRecurseSubmodules = often",
+       {"path", "url", "update = pull", "fetchRecurseSubmodules = often", "shallow = maybe",
         "url = https://example.org:team/a.git", "url = https://example.org:0/a",
         "url = https://example.org/100%", "url = https://example.org/a/%2e./../b",
         "url = https://example org/a", "url = https://:80/a"})
     EXPECT_THAT(offer("", setting), StatusIs(Code::kInvalidArgument)) << setting;
   for (const char* setting :
        {"update = rebase", "fetchRecurseSubmodules", "fetchRecurseSubmodules = on-demand",
-        "url = git@example.org:team/a.git",
+        "shallow", "shallow = false", "url = git@example.org:team/a.git",
         "url = https://u:p@example.org:8443/a%20b/../c?d=/../..", "url = http://[::1]/a",
         "url = http://[::1]:80", "url = https://a_b:/c"})
     EXPECT_OK(offer("", setting)) << setting;
