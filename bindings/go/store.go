@@ -158,9 +158,9 @@ func (s *Store) OnOwner(ctx context.Context, route func(ownerURL string) error) 
 	}))
 }
 
-// CatchUp waits until reads on this node see every acknowledged write; while etcd is down, those of
-// the nodes that answer. It returns ErrUnavailable at the deadline of ctx, or after 10 seconds if
-// there is none. Outside a cluster it returns at once.
+// CatchUp waits until reads on this node see every acknowledged write. While etcd is down, that takes
+// an answer from every member. It returns ErrUnavailable if one is missing, at the deadline of ctx,
+// or after 10 seconds if there is none. Outside a cluster it returns at once.
 func (s *Store) CatchUp(ctx context.Context) error {
 	return s.call(ctx, func(*arena) *C.repotxn_error { return C.repotxn_node_catch_up(s.c, cTimeout(ctx)) })
 }

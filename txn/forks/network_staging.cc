@@ -210,7 +210,7 @@ absl::Status NetworkStaging::FreezeUses(const RepositoryId& id) {
   if (absl::c_any_of(users, is_changed) || absl::c_any_of(chain, is_changed)) {
     return absl::FailedPreconditionError(
         "a fork cannot join a network in a transaction that has changed it or a related "
-        "repository: commit that first");
+        "repository, or has read their objects: do that in another transaction");
   }
   // A later push may name an object that an alternate gets after its packs were listed.
   if (REPOTXN_PLANT("check.join_concurrent_uses")) return absl::OkStatus();

@@ -24,7 +24,8 @@ struct BucketCacheOptions {
   std::string endpoint{};
   // If set, it is used instead of opening `url`.
   std::shared_ptr<storage::Bucket> bucket{};
-  // Above this many bytes of packs and indexes, this node evicts. Zero: it never does.
+  // Above this many bytes of packs and indexes, this node evicts. Zero: it never does. A store
+  // remembers its bucket but not this size, so give it at every opening.
   int64_t cache_bytes = 0;
   // A pack is uploaded at this age, unless the cache needs its space earlier.
   absl::Duration settle_time = absl::Minutes(5);

@@ -268,8 +268,8 @@ class Transaction {
   // Lists the live repositories that borrow directly from `pool`.
   absl::StatusOr<std::vector<RepositoryId>> Members(const RepositoryId& pool);
   // A new repository in the partition of `source` that borrows its objects and begins with its refs at the snapshot
-  // (they are no declared reads: later pushes to the source do not abort the fork). Refs that the source hides from fetches are
-  // left out, so its `config` is a declared read.
+  // (they are no declared reads, so later pushes to the source abort the fork only as stated below). Refs that the source
+  // hides from fetches are left out, so its `config` is a declared read.
   //
   // The fork joins the source's fork network, which is founded first if need be, and costs a read of the source's own packs. A plain
   // fork reads no object. It is made only without `options.network`, of a source that is in no network, and while the chain keeps
@@ -277,6 +277,8 @@ class Transaction {
   //
   // Errors: as CreateRepository(), LinkAlternate() and JoinNetwork(); kFailedPrecondition if `config` cannot be understood, or
   // the transaction has changed the source's refs, added objects to it, or linked it to more than the pool of its network.
+  // A source that borrows outside a network loses its links, and conflicts with pushes, as JoinNetwork() says. Its fork is also
+  // refused if the transaction has moved it, or has read one of its objects.
   absl::StatusOr<RepositoryId> ForkRepository(const RepositoryId& source, const RepositoryPath& path,
                                               const ForkOptions& options);
   // Creates a repository that has all objects of `member` and no refs, in the same partition, and links `member` to it.
@@ -291,7 +293,7 @@ class Transaction {
   // When it joins an existing network, its copy ends at shallow commits as that of UnlinkAlternate() does.
   //
   // kFailedPrecondition: it is a pool, the transaction created it, or it borrows and the transaction has changed it, one of
-  // its alternates or one of its borrowers. Also as LinkAlternate().
+  // its alternates or one of its borrowers, or has read an object of one of them. Also as LinkAlternate().
   absl::StatusOr<RepositoryId> JoinNetwork(const RepositoryId& id);
   // Moves the packs of a sharing member to the pool of its network, and returns how many. Housekeeping does so after each
   // repack. It moves none of any other repository, nor if the member is shallow, has a `.keep` file or another
