@@ -145,7 +145,8 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
                           : absl::StrCat("at LSN ", ActivityCell(archive, "lsn"), ", ",
                                          ActivityCell(archive, "lag_entries"), " entries behind")},
       {"last scrub", scrubbed.is_null() ? "never" : PrintableValue(scrubbed)}};
-  if (const Json& recovery = body.at("crash_recovery"); !recovery.is_null()) {
+  // A server of 0.8.0, as during a rolling upgrade, sends no such field.
+  if (const Json recovery = body.value("crash_recovery", Json()); !recovery.is_null()) {
     rows.push_back({"last start", absl::StrCat("recovered from a crash; log entries redone: ",
                                                ActivityCell(recovery, "entries_redone"))});
   }

@@ -437,6 +437,19 @@ TEST_P(LogCommandTest, ShowsWhatACrashedStoreRetains) {
   EXPECT_OK((*server)->Stop());
 }
 
+TEST(ServerAnswerTest, ShowsTheStatusOfThePreviousRelease) {
+  const auto reply = [](const daemon::HttpRequest&, const daemon::BodyReader&, daemon::ResponseWriter& out) {
+    out.Reply(200, "application/json",
+              R"({"healthy":true,"reasons":[],"disk":{"used_bytes":null,"free_bytes":null},"bucket":null,"cluster":null,
+                  "backup":{"last":null,"archive":null},"scrub":{"pass_completed_at":null}})");
+  };
+  ASSERT_OK_AND_ASSIGN(const auto server, daemon::HttpServer::Start({}, reply));
+  std::ostringstream out, err;
+  EXPECT_EQ(Main({"--server", "http://127.0.0.1:" + std::to_string(server->port()), "status"}, out, err), ExitCode::kOk)
+      << err.str();
+  EXPECT_THAT(out.str(), HasSubstr("last scrub"));
+}
+
 TEST(ServerAnswerTest, MalformedAnswerIsAnError) {
   const std::string deep = std::string(200'000, '[') + std::string(200'000, ']');
   for (const std::string& body : Words{"{\"a\":" + deep + ",\"b\":1,\"c\":2}", R"({"next":1})", "{"}) {
