@@ -61,11 +61,12 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesInProcess(Store& store,
                                                                    const RepositoryPath& path);
 
 // The ref that the name of a revision stands for, with its resolved value; none if there is no such
-// ref. Refs that the patterns `hidden` hide count as absent. kInvalidArgument if it stands for
-// several refs that differ: otherwise whoever may push a tag could replace a protected branch.
+// ref. Refs that the patterns `hidden` hide count as absent, and so do symbolic refs that lead to
+// one that `hidden_targets` hide. kInvalidArgument if it stands for several refs that differ:
+// otherwise whoever may push a tag could replace a protected branch.
 absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(
     Transaction& transaction, const RepositoryId& id, const std::string& name,
-    absl::Span<const std::string> hidden = {});
+    absl::Span<const std::string> hidden = {}, absl::Span<const std::string> hidden_targets = {});
 
 // For GitOptions::environment in a read-only transaction. Git then reads the live object
 // directories directly, whereas a current one would first look for each object in the empty

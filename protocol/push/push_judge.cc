@@ -33,18 +33,6 @@ constexpr absl::string_view kBranchPrefix = "refs/heads/";
 // What a command demands or gives: the zero id is absence.
 RefValue ValueOf(const ObjectId& id) { return id.empty() ? RefValue::Absent() : RefValue::Object(id); }
 
-// The end of the chain of symbolic refs; its value is absent if the chain is too long.
-absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const RepositoryId& id,
-                                         const RefName& name) {
-  RefName at = name;
-  for (int depth = 0; depth <= kSymbolicDepthMax; ++depth) {
-    REPOTXN_ASSIGN_OR_RETURN(RefValue value, txn.ReadRef(id, at));
-    if (!value.is_symbolic()) return refs::NamedRef{std::move(at), std::move(value)};
-    at = value.target();
-  }
-  return refs::NamedRef{name, RefValue::Absent()};
-}
-
 void RefuseIfHidden(const PushPolicy& policy, const PushCommand& command, RefReport* ref) {
   if (!policy.IsHidden(command.name, ref->target)) return;
   ref->refusal = std::string(command.is_delete() ? reason::kHiddenDeletion : reason::kHidden);
@@ -102,6 +90,17 @@ absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const Repositor
 absl::Status CheckHttpPushes(const PushPolicy& policy) {
   if (policy.http_receive_pack) return absl::OkStatus();
   return absl::PermissionDeniedError("pushes to this repository are disabled by http.receivepack");
+}
+
+absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const RepositoryId& id,
+                                         const RefName& name) {
+  RefName at = name;
+  for (int depth = 0; depth <= kSymbolicDepthMax; ++depth) {
+    REPOTXN_ASSIGN_OR_RETURN(RefValue value, txn.ReadRef(id, at));
+    if (!value.is_symbolic()) return refs::NamedRef{std::move(at), std::move(value)};
+    at = value.target();
+  }
+  return refs::NamedRef{name, RefValue::Absent()};
 }
 
 absl::StatusOr<RefValue> ReadResolved(txn::Transaction& txn, const RepositoryId& id,

@@ -28,6 +28,9 @@ namespace repotxn::protocol {
 absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id, const RequestSettings& request);
 // kPermissionDenied if http.receivepack is false.
 absl::Status CheckHttpPushes(const PushPolicy& policy);
+// The end of the chain of symbolic refs; its value is absent if the chain is too long.
+absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const RepositoryId& id,
+                                         const refs::RefName& name);
 // The value with symbolic refs followed, at most 5 times; absent when the chain ends nowhere.
 absl::StatusOr<refs::RefValue> ReadResolved(txn::Transaction& txn, const RepositoryId& id,
                                             const refs::RefName& name);

@@ -102,9 +102,10 @@ absl::StatusOr<ObjectId> StagedPushes::Admit(txn::Transaction& txn, const Reposi
   const auto refuse = [&](absl::string_view why) {
     return RefusalsOf(push.terms.path, {"", {{branch.text(), std::string(why), ""}}});
   };
+  REPOTXN_ASSIGN_OR_RETURN(const refs::NamedRef end, FollowRef(txn, id, branch));
   // Move() would refuse it too, but an error before that could show the tip.
-  if (policy.IsHidden(branch.text())) return refuse(reason::kHidden);
-  REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue tip, ReadResolved(txn, id, branch));
+  if (policy.IsHidden(branch.text(), end.name.text())) return refuse(reason::kHidden);
+  const refs::RefValue& tip = end.value;
   // That hook moves other refs instead, so there would be no tip to report or to build on.
   if (policy.IsForProcReceive(branch.text(), tip.is_absent(), /*is_delete=*/false))
     return refuse("the proc-receive hook handles it, so push it with Git");

@@ -327,17 +327,17 @@ class TransactionObjects final : public StoredObjects {
 
 }  // namespace
 
-absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(Transaction& transaction,
-                                                           const RepositoryId& id,
-                                                           const std::string& name,
-                                                           absl::Span<const std::string> hidden) {
+absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(
+    Transaction& transaction, const RepositoryId& id, const std::string& name,
+    absl::Span<const std::string> hidden, absl::Span<const std::string> hidden_targets) {
   const auto read = [&](const refs::RefName& ref) { return transaction.ReadRef(id, ref); };
   std::optional<refs::NamedRef> found;
   for (const std::string& candidate : objects::RefsNamedBy(name)) {
     const auto ref = refs::RefName::Parse(candidate);
     if (!ref.ok() || objects::IsRefHidden(hidden, candidate)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef resolved, refs::ResolveSymbolic(*ref, read));
-    if (!resolved.value.is_object()) continue;
+    if (!resolved.value.is_object() || objects::IsRefHidden(hidden_targets, resolved.name.view()))
+      continue;
     if (!found) found = {*ref, resolved.value};
     if (resolved.value.SameAs(found->value)) continue;
     return absl::InvalidArgumentError(absl::StrCat("ambiguous revision ", objects::QuoteInput(name),

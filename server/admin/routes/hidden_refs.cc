@@ -2,6 +2,7 @@
 
 #include "objects/config/parsed_config.h"
 #include "protocol/fetch/fetch_policy.h"
+#include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 #include "txn/repository_settings.h"
 
@@ -15,6 +16,8 @@ absl::StatusOr<HiddenRefs> HiddenRefs::For(const Call& call, txn::Transaction& t
   REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
   REPOTXN_ASSIGN_OR_RETURN(const protocol::FetchPolicy policy,
                            protocol::FetchPolicy::Parse(config, {.hidden_refs = call.hidden_refs}));
+  hidden.transaction_ = &transaction;
+  hidden.id_ = id;
   hidden.patterns_ = policy.hidden();
   return hidden;
 }
@@ -24,7 +27,11 @@ bool HiddenRefs::Hides(absl::string_view name) const {
 }
 
 bool HiddenRefs::Hides(const refs::RefName& name, const refs::RefValue& value) const {
-  return Hides(name.view()) || (value.is_symbolic() && Hides(value.target().view()));
+  if (Hides(name.view())) return true;
+  if (patterns_.empty() || !value.is_symbolic()) return false;
+  const auto read = [this](const refs::RefName& hop) { return transaction_->ReadRef(id_, hop); };
+  const absl::StatusOr<refs::ResolvedRef> end = refs::ResolveSymbolic(value.target(), read);
+  return Hides(value.target().view()) || !end.ok() || Hides(end->name.view());
 }
 
 }  // namespace repotxn::admin

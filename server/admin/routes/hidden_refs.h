@@ -1,7 +1,7 @@
 // The refs of one repository that a caller may not see: below the right admin, those that fetches
 // do not show.
 //
-// A value type; thread-compatible.
+// A value type that must not outlive its transaction; thread-compatible.
 #ifndef REPOTXN_ADMIN_ROUTES_HIDDEN_REFS_H_
 #define REPOTXN_ADMIN_ROUTES_HIDDEN_REFS_H_
 
@@ -23,10 +23,13 @@ class HiddenRefs {
                                         const RepositoryId& id);
 
   bool Hides(absl::string_view name) const;
-  // Also true for a symbolic ref whose value names a hidden one.
+  // Also true for a symbolic ref that names a hidden one or leads to one, and, where anything is
+  // hidden, for one that cannot be followed.
   bool Hides(const refs::RefName& name, const refs::RefValue& value) const;
 
  private:
+  txn::Transaction* transaction_ = nullptr;
+  RepositoryId id_;
   std::vector<std::string> patterns_;
 };
 

@@ -13,7 +13,6 @@
 #include "objects/read/tree_zip.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/push/push_judge.h"
-#include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
@@ -62,12 +61,13 @@ absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) cons
   REPOTXN_ASSIGN_OR_RETURN(const objects::Revision parsed, objects::ParseRevision(revision));
   const auto oid = ObjectId::FromHex(absl::AsciiStrToLower(parsed.name), git_->format());
   if (!oid.ok()) {
+    // As in a fetch, an administrator sees a symbolic ref that leads to a hidden one.
+    absl::Span<const std::string> targets;
+    if (matched_->call.right < Right::kAdmin) targets = hidden_;
     REPOTXN_ASSIGN_OR_RETURN(const auto ref,
-                             txn::FindNamedRef(*transaction_, id_, parsed.name, hidden_));
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_shown, ref ? IsShown(ref->name) : false);
-    if (is_shown) return git_->Resolve(ref->name.text() + revision.substr(parsed.name.size()));
-    if (!ref && parsed.name == "HEAD")
-      return absl::NotFoundError("the branch of HEAD has no commit yet");
+                             txn::FindNamedRef(*transaction_, id_, parsed.name, hidden_, targets));
+    if (ref) return git_->Resolve(ref->name.text() + revision.substr(parsed.name.size()));
+    if (parsed.name == "HEAD") return absl::NotFoundError("the branch of HEAD has no commit yet");
   }
   if (hidden_.empty()) return git_->Resolve(revision);
   if (oid.ok()) {
@@ -77,13 +77,6 @@ absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) cons
   return absl::NotFoundError(absl::StrCat(
       "unknown revision ", objects::QuoteInput(parsed.name),
       ": expected a ref that fetches show, or the full id of a commit that one reaches"));
-}
-
-absl::StatusOr<bool> ShownContent::IsShown(const refs::RefName& name) const {
-  if (hidden_.empty() || matched_->call.right >= Right::kAdmin) return true;
-  const auto read = [this](const refs::RefName& hop) { return transaction_->ReadRef(id_, hop); };
-  REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef end, refs::ResolveSymbolic(name, read));
-  return !objects::IsRefHidden(hidden_, end.name.view());
 }
 
 absl::StatusOr<ObjectId> ShownContent::ResolveCommit(const std::string& revision) const {

@@ -65,8 +65,6 @@ class ShownContent {
  private:
   static absl::StatusOr<ShownContent> Open(const Matched& matched, txn::Transaction& transaction,
                                            const RepositoryId& id);
-  // False, below admin, for a symbolic ref that leads to a hidden one.
-  absl::StatusOr<bool> IsShown(const refs::RefName& name) const;
   ShownContent(const Matched* matched, txn::Transaction* transaction)
       : matched_(matched), transaction_(transaction) {}
   absl::StatusOr<bool> IsReached(const ObjectId& oid) const;

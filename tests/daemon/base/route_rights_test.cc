@@ -633,12 +633,30 @@ TEST_F(PlantedSecretsTest, ASymbolicRefToAHiddenOneIsHiddenFromGitToo) {
       ::testing::AllOf(HasSubstr("hidden ref"), Not(is_secret)));
   EXPECT_EQ(Send("reader", "GET " + r_ + "/-/log?rev=alias").status, 404);
   EXPECT_EQ(Send("root", "GET " + r_ + "/-/log?rev=alias").status, 200);
+  // Neither of these gets as far as moving the branch.
+  for (const char* body : {R"({"from":"main","into":"alias"})",
+                           R"({"from":"main","into":"alias","expected":"absent"})"}) {
+    EXPECT_THAT(Send("pusher", "POST " + r_ + "/-/merge " + body).text,
+                ::testing::AllOf(HasSubstr("hidden ref"), Not(is_secret)));
+  }
 
   Must("root", "PUT " + r_ + "/-/head" + symbolic);
   EXPECT_THAT(listed("reader", "protocol.version=2"), Not(is_secret));
   EXPECT_THAT(Send("reader", "GET /team/a.git/info/refs?service=git-upload-pack").text,
               ::testing::AllOf(HasSubstr("use protocol version 2"), Not(is_secret)));
   EXPECT_EQ(Send("reader", "GET " + r_ + "/-/log").status, 404);
+}
+
+TEST_F(PlantedSecretsTest, NoReplyNamesARefThatLeadsToAHiddenOne) {
+  const std::string symbolic = absl::StrCat(R"( {"value":"ref: )", kHiddenRef, "\"}");
+  Must("root", "PUT " + r_ + "/-/refs/tags/main" + symbolic);
+  Must("root", "PUT " + r_ + R"(/-/refs/heads/far {"value":"ref: refs/tags/main"})");
+  EXPECT_THAT(Send("root", "GET " + r_ + "/-/refs").text, HasSubstr("refs/heads/far"));
+  EXPECT_THAT(Send("reader", "GET " + r_ + "/-/refs").text,
+              ::testing::AllOf(HasSubstr("refs/heads/main"), Not(HasSubstr("refs/tags/main"))));
+  EXPECT_EQ(Send("reader", "GET " + r_ + "/-/refs/heads/far").status, 404);
+  EXPECT_EQ(Send("reader", "GET " + r_ + "/-/log?rev=main").status, 200);
+  EXPECT_EQ(Send("root", "GET " + r_ + "/-/log?rev=main").status, 400);
 }
 
 TEST_F(PlantedSecretsTest, AReaderStillSeesWhatIsNotHidden) {
