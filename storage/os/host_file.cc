@@ -1,5 +1,7 @@
 #include "storage/os/host_file.h"
 
+#include <sys/stat.h>
+
 #include <array>
 #include <cerrno>
 #include <fstream>
@@ -23,6 +25,12 @@ absl::StatusOr<std::string> ReadHostFile(const std::string& path, size_t bytes_m
   if (content.size() <= bytes_max) return content;
   return absl::InvalidArgumentError(
       CleanLine(absl::StrCat(path, " is too large: expected at most ", bytes_max, " bytes")));
+}
+
+std::optional<HostFileStamp> StampOfHostFile(const std::string& path) {
+  struct stat info = {};
+  if (::stat(path.c_str(), &info) != 0) return std::nullopt;
+  return HostFileStamp{info.st_dev, info.st_ino, absl::TimeFromTimespec(info.st_ctim)};
 }
 
 }  // namespace repotxn::storage

@@ -3,9 +3,12 @@
 #define REPOTXN_STORAGE_OS_HOST_FILE_H_
 
 #include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 
 namespace repotxn::storage {
 
@@ -13,6 +16,16 @@ namespace repotxn::storage {
 //
 // Errors name the path: kNotFound if it cannot be read, kInvalidArgument if it is too large.
 absl::StatusOr<std::string> ReadHostFile(const std::string& path, size_t bytes_max = 64 << 20);
+
+// It differs after any change of the file, except one in the same tick of the file system's clock.
+struct HostFileStamp {
+  uint64_t device = 0, inode = 0;
+  absl::Time changed;
+  friend bool operator==(const HostFileStamp&, const HostFileStamp&) = default;
+};
+
+// Follows symbolic links. Nothing after any error.
+std::optional<HostFileStamp> StampOfHostFile(const std::string& path);
 
 }  // namespace repotxn::storage
 

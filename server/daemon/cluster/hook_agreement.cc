@@ -1,41 +1,23 @@
 #include "server/daemon/cluster/hook_agreement.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <future>
 #include <utility>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/base/node_report.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/member_directory.h"
-#include "protocol/hooks/hook_set.h"
 #include "services/replica/replica_engine.h"
-#include "storage/base/checksum.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
-#include "storage/os/host_file.h"
 #include "storage/os/host_paths.h"
 
 namespace repotxn::daemon {
 namespace {
 
 constexpr absl::Duration kHooksPeriod = absl::Milliseconds(500);
-
-std::string DigestOfHooks(const std::string& directory) {
-  const absl::StatusOr<protocol::HookSet> hooks = protocol::ReadServerHooks(directory);
-  if (!hooks.ok()) return "unreadable";
-  std::string all;
-  for (size_t i = 0; i < hooks->programs.size(); ++i) {
-    for (const std::string& path : hooks->programs[i]) {
-      absl::StrAppend(&all, protocol::HookName(static_cast<protocol::Hook>(i)), " ",
-                      storage::Sha256(storage::ReadHostFile(path, SIZE_MAX).value_or("")));
-    }
-  }
-  return all.empty() ? "" : absl::BytesToHexString(storage::Sha256(all));
-}
 
 // A member that is down keeps its vote. If it has not answered since this node started, and its
 // vote would decide, pushes are refused until it answers or the others agree.
@@ -64,11 +46,11 @@ std::vector<wal::NodeName> OutvotedBy(const HookVotes& votes, const std::string&
 
 HookAgreement::HookAgreement(cluster::Node* node, const std::string& directory)
     : node_(node),
-      directory_(directory.empty() ? ""
-                                   : storage::AbsoluteHostPath(directory).value_or(directory)) {
+      digest_(directory.empty() ? "" : storage::AbsoluteHostPath(directory).value_or(directory),
+              storage::Clock::System()) {
   node_->link()->Serve(
       kHooksMethod, [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
-        return absl::StatusOr<std::string>(DigestOfHooks(directory_));
+        return absl::StatusOr<std::string>(digest_.Get());
       });
   worker_.StartAtOpening([this] {
     std::string declared;
@@ -91,7 +73,7 @@ void HookAgreement::Stop() {
 }
 
 absl::Status HookAgreement::Check() {
-  const std::string own = DigestOfHooks(directory_);
+  const std::string own = digest_.Get();
   const HookVotes votes = Count(own);
   if (HasHeardMajority(votes) && OutvotedBy(votes, own).empty()) return absl::OkStatus();
   std::string fault = Judge();
@@ -148,7 +130,7 @@ HookVotes HookAgreement::Count(const std::string& own) {
 
 std::string HookAgreement::Judge() {
   AskOthers();
-  const std::string own = DigestOfHooks(directory_);
+  const std::string own = digest_.Get();
   node_->DeclareSetting("hooks", absl::StrCat(cluster::kHiddenSetting, own));
   const std::vector<wal::NodeName> others = OutvotedBy(Count(own), own);
   if (others.empty()) return "";

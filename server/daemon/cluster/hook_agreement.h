@@ -19,6 +19,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "cluster/node.h"
+#include "server/daemon/cluster/hook_digest.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "wal/node_name.h"
@@ -62,7 +63,7 @@ class HookAgreement {
   std::string Judge();
 
   cluster::Node* const node_;
-  const std::string directory_;
+  HookDigest digest_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   // The last answer of each node, which still counts while it is down. No value: it abstains.
   std::map<wal::NodeName, std::optional<std::string>> answers_ ABSL_GUARDED_BY(mutex_);
