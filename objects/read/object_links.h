@@ -9,6 +9,7 @@
 #ifndef REPOTXN_OBJECTS_OBJECT_LINKS_H_
 #define REPOTXN_OBJECTS_OBJECT_LINKS_H_
 
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <vector>

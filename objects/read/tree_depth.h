@@ -10,6 +10,7 @@
 #define REPOTXN_OBJECTS_READ_TREE_DEPTH_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <utility>

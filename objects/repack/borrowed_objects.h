@@ -19,6 +19,7 @@
 #ifndef REPOTXN_OBJECTS_BORROWED_OBJECTS_H_
 #define REPOTXN_OBJECTS_BORROWED_OBJECTS_H_
 
+#include <cstdint>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"

@@ -11,6 +11,7 @@
 #ifndef REPOTXN_OBJECTS_DERIVED_WATCH_H_
 #define REPOTXN_OBJECTS_DERIVED_WATCH_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 

@@ -7,6 +7,7 @@
 #ifndef REPOTXN_OBJECTS_REPACK_PACK_FILTER_H_
 #define REPOTXN_OBJECTS_REPACK_PACK_FILTER_H_
 
+#include <cstdint>
 #include <memory>
 #include <string>
 

@@ -9,6 +9,7 @@
 #define REPOTXN_PROTOCOL_CAPABILITY_CACHE_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 

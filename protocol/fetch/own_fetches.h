@@ -6,6 +6,7 @@
 #ifndef REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
 #define REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
 
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>

@@ -9,6 +9,7 @@
 #define REPOTXN_PROTOCOL_PINNED_SNAPSHOTS_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <memory>
 #include <set>

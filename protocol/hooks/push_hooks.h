@@ -5,6 +5,7 @@
 #ifndef REPOTXN_PROTOCOL_PUSH_HOOKS_H_
 #define REPOTXN_PROTOCOL_PUSH_HOOKS_H_
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>

@@ -8,6 +8,7 @@
 #define REPOTXN_PROTOCOL_BORROWED_TIPS_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <set>
 #include <string>
 #include <vector>

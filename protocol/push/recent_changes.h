@@ -9,6 +9,7 @@
 #define REPOTXN_PROTOCOL_RECENT_CHANGES_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <list>
 #include <optional>
 #include <string>

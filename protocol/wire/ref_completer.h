@@ -4,6 +4,8 @@
 #ifndef REPOTXN_PROTOCOL_REF_COMPLETER_H_
 #define REPOTXN_PROTOCOL_REF_COMPLETER_H_
 
+#include <cstdint>
+
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "refs/ref_list.h"

@@ -1,5 +1,6 @@
 // A backup directory in a bucket. Each file is uploaded under its final name as it is written.
 #include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"

@@ -3,6 +3,7 @@
 #ifndef REPOTXN_TXN_BACKUP_DATA_FILES_H_
 #define REPOTXN_TXN_BACKUP_DATA_FILES_H_
 
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <string>

@@ -1,5 +1,6 @@
 // The sending side of services/replica/store_copy.h.
 #include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <set>

@@ -6,6 +6,7 @@
 #define REPOTXN_SERVICES_SCAN_TWIN_PACKS_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>

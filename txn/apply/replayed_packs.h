@@ -4,6 +4,7 @@
 #ifndef REPOTXN_TXN_APPLY_REPLAYED_PACKS_H_
 #define REPOTXN_TXN_APPLY_REPLAYED_PACKS_H_
 
+#include <cstdint>
 #include <string>
 
 #include "absl/container/flat_hash_map.h"

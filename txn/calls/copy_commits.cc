@@ -1,5 +1,6 @@
 // CopyCommits(). An object in a repository has everything that it names, so a walk from the tips
 // can stop at the first commits that the target has. Git then packs what lies between.
+#include <cstdint>
 #include <iterator>
 #include <map>
 #include <memory>

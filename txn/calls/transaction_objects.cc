@@ -1,5 +1,6 @@
 // Transactions over the stored objects of a repository: a pushed pack, a merge of packs, or a new pool.
 #include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <set>

@@ -6,6 +6,7 @@
 #ifndef REPOTXN_TXN_EMPTY_COMMITS_H_
 #define REPOTXN_TXN_EMPTY_COMMITS_H_
 
+#include <cstdint>
 #include <optional>
 
 #include "absl/container/flat_hash_set.h"

@@ -2,6 +2,7 @@
 #ifndef REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_
 #define REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_
 
+#include <cstdint>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"

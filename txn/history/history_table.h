@@ -12,6 +12,7 @@
 #define REPOTXN_TXN_HISTORY_HISTORY_TABLE_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>

@@ -21,6 +21,7 @@
 #ifndef REPOTXN_TXN_OBJECT_LOOKS_H_
 #define REPOTXN_TXN_OBJECT_LOOKS_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>

@@ -5,6 +5,7 @@
 #ifndef REPOTXN_TXN_STATE_RECENT_OUTCOMES_H_
 #define REPOTXN_TXN_STATE_RECENT_OUTCOMES_H_
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <utility>

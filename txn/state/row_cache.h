@@ -8,6 +8,7 @@
 #define REPOTXN_TXN_ROW_CACHE_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <utility>
 

@@ -1,5 +1,6 @@
 // Refs and HEAD. A value is "absent", "ref: <name>" or an object id in hex.
 #include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <utility>
 #include <vector>
