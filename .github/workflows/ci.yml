@@ -18,7 +18,7 @@ jobs:
       matrix:
         command: >-
           ${{ fromJSON(github.event_name == 'schedule' && '["scripts/test --long"]' ||
-          '[".ci/run", "scripts/test release", "scripts/test tsan", "scripts/test gcc"]') }}
+          '[".ci/run", "scripts/test slow", "scripts/test release", "scripts/test tsan", "scripts/test gcc"]') }}
     env:
       # Nothing would ever read the compiler cache.
       CCACHE_DISABLE: 1
