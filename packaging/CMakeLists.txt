@@ -18,10 +18,9 @@ set(chart_copyright /usr/share/doc/libjs-chart.js/copyright)
 install(FILES ${chart_copyright} DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright.chart.js OPTIONAL ${service})
 # The manual and the files that it links to keep their paths, so that the links work. .dockerignore
 # must let each of them through.
-install(DIRECTORY ../docs ../examples DESTINATION ${CMAKE_INSTALL_DOCDIR} ${service})
+install(DIRECTORY ../docs ../examples ../include DESTINATION ${CMAKE_INSTALL_DOCDIR} ${service})
 foreach(file README.md CHANGELOG.md CONTRIBUTING.md LICENSE bench/README.md fuzz/scenario/README.md
-    bindings/go/README.md bindings/go/example/main.go include/repotxn/c.h include/repotxn/c/objects.h include/repotxn/c/serving.h
-    include/repotxn/c/store.h include/repotxn/services/expunge.h)
+    bindings/go/README.md bindings/go/example/main.go)
   cmake_path(GET file PARENT_PATH folder)
   install(FILES ../${file} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder} ${service})
 endforeach()
