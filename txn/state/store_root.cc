@@ -14,6 +14,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
+#include "txn/packs/pack_keeper.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
 #include "wal/format/era.h"

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/id128.h"
 #include "storage/text/text_file.h"
 
 namespace repotxn::admin {

@@ -12,13 +12,14 @@ namespace {
 absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, fields.String("path"));
-  REPOTXN_ASSIGN_OR_RETURN(auto prefixes, fields.OptionalStrings("ref_prefixes"));
   txn::ForkOptions options;
+  const auto prefixes = fields.OptionalStrings("ref_prefixes");
+  REPOTXN_RETURN_IF_ERROR(prefixes.status());
+  if (*prefixes) options.ref_prefixes = **prefixes;
   REPOTXN_ASSIGN_OR_RETURN(options.ref_format, ReadRefFormatField(fields));
   REPOTXN_ASSIGN_OR_RETURN(options.network, fields.BoolOr("network", options.network));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
-  if (prefixes) options.ref_prefixes = *std::move(prefixes);
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId source, OpenOwner(matched, transaction));
     // A fork gets the committed refs, so it would silently lack those changes.
