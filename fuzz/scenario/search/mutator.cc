@@ -304,9 +304,8 @@ Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
 }
 
 Scenario CrossOver(Scenario scenario, const Scenario& other, uint64_t seed) {
-  StepMutator mutator(
-      scenario.empty() ? Scenario{{0, Verb::kCreate, {"A", "a"}}} : std::move(scenario), seed,
-      /*with_git=*/false);
+  if (scenario.empty()) scenario.push_back({0, Verb::kCreate, {"A", "a"}});
+  StepMutator mutator(std::move(scenario), seed, /*with_git=*/false);
   mutator.Weave(other);
   return mutator.Finish();
 }
