@@ -67,7 +67,8 @@ class Precondition {
                                transaction.ReadRef(*space.repository, ref));
       REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden,
                                HiddenRefs::For(batch.call, transaction, *space.repository));
-      if (hidden.Hides(ref, found)) return NeedsAdmin("a hidden ref");
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, hidden.Hides(ref, found));
+      if (is_hidden) return NeedsAdmin("a hidden ref");
       if (found.SameAs(*ref_value_)) return absl::OkStatus();
       return refs::RefMismatchError({name_, ref_value_->ToString(), found.ToString()});
     }

@@ -26,11 +26,18 @@ bool HiddenRefs::Hides(absl::string_view name) const {
   return objects::IsRefHidden(patterns_, name);
 }
 
-bool HiddenRefs::Hides(const refs::RefName& name, const refs::RefValue& value) const {
+absl::StatusOr<bool> HiddenRefs::Hides(const refs::RefName& name,
+                                       const refs::RefValue& value) const {
   if (Hides(name.view())) return true;
   if (patterns_.empty() || !value.is_symbolic()) return false;
-  const auto read = [this](const refs::RefName& hop) { return transaction_->ReadRef(id_, hop); };
+  absl::Status unreadable;
+  const auto read = [&](const refs::RefName& hop) {
+    absl::StatusOr<refs::RefValue> found = transaction_->ReadRef(id_, hop);
+    unreadable = found.status();
+    return found;
+  };
   const absl::StatusOr<refs::ResolvedRef> end = refs::ResolveSymbolic(value.target(), read);
+  REPOTXN_RETURN_IF_ERROR(unreadable);
   return Hides(value.target().view()) || !end.ok() || Hides(end->name.view());
 }
 

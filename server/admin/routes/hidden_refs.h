@@ -24,8 +24,8 @@ class HiddenRefs {
 
   bool Hides(absl::string_view name) const;
   // Also true for a symbolic ref that names a hidden one or leads to one, and, where anything is
-  // hidden, for one that cannot be followed.
-  bool Hides(const refs::RefName& name, const refs::RefValue& value) const;
+  // hidden, for one whose chain is too long. Errors: those of Transaction::ReadRef().
+  absl::StatusOr<bool> Hides(const refs::RefName& name, const refs::RefValue& value) const;
 
  private:
   txn::Transaction* transaction_ = nullptr;

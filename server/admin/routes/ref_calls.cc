@@ -130,7 +130,8 @@ absl::StatusOr<Reply> GetHead(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, transaction->ReadRef(id, RefName::Head()));
   REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(matched.call, *transaction, id));
-  if (hidden.Hides(RefName::Head(), head)) return absl::NotFoundError("HEAD is hidden: reading it needs the right admin");
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, hidden.Hides(RefName::Head(), head));
+  if (is_hidden) return absl::NotFoundError("HEAD is hidden: reading it needs the right admin");
   JsonWriter out;
   REPOTXN_RETURN_IF_ERROR(WriteRefs(*transaction, id, {{RefName::Head(), head}}, out));
   return std::move(out).Finish(matched.call);
@@ -155,7 +156,8 @@ absl::StatusOr<ListedRefs> ScanShownRefs(const Call& call, txn::Transaction& tra
     REPOTXN_ASSIGN_OR_RETURN(ListedRefs page, transaction.ScanRefs(id, prefix, after, step));
     if (!page.empty()) after = page.back().first.text();
     for (auto& ref : page) {
-      if (!hidden.Hides(ref.first, ref.second)) shown.push_back(std::move(ref));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, hidden.Hides(ref.first, ref.second));
+      if (!is_hidden) shown.push_back(std::move(ref));
       if (std::ssize(shown) == limit) return shown;
     }
     if (std::ssize(page) < step) return shown;
@@ -190,7 +192,8 @@ absl::StatusOr<Reply> GetRef(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue value, transaction->ReadRef(id, name));
   REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(matched.call, *transaction, id));
-  if (value.is_absent() || hidden.Hides(name, value)) return absl::NotFoundError("ref does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, hidden.Hides(name, value));
+  if (value.is_absent() || is_hidden) return absl::NotFoundError("ref does not exist");
   JsonWriter out;
   REPOTXN_RETURN_IF_ERROR(WriteRefs(*transaction, id, {{name, value}}, out));
   return std::move(out).Finish(matched.call);

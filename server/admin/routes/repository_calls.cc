@@ -142,7 +142,7 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   AddRefFormat(*transaction, id, reply.body);
   // Settings that cannot be read must not hide the row.
   const absl::StatusOr<HiddenRefs> hidden = HiddenRefs::For(matched.call, *transaction, id);
-  SetBytes(reply.body, "head", hidden.ok() && !hidden->Hides(refs::RefName::Head(), head) ? head.ToString() : "hidden");
+  SetBytes(reply.body, "head", hidden.ok() && !hidden->Hides(refs::RefName::Head(), head).value_or(true) ? head.ToString() : "hidden");
   REPOTXN_ASSIGN_OR_RETURN(reply.body["read_only"], txn::IsReadOnly(*transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, transaction->Alternates(id));
   REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools, matched.call.prefix));
