@@ -168,8 +168,8 @@ typedef repotxn_error* (*repotxn_route_fn)(void* context, const repotxn_bytes* o
 // UNAVAILABLE: no owner was reached.
 repotxn_error* repotxn_node_write(repotxn_store* store, repotxn_route_fn route, void* context);
 // Waits until reads here see every acknowledged write. Transactions, listings and fetches do so by
-// themselves. Returns at once outside a cluster. UNAVAILABLE: neither etcd nor every member
-// answers, or the node cannot catch up within the timeout (default: 10 seconds).
+// themselves. Returns at once outside a cluster. UNAVAILABLE: etcd is down and a member does not
+// answer, or the node cannot catch up within the timeout (default: 10 seconds).
 repotxn_error* repotxn_node_catch_up(repotxn_store* store, int64_t timeout_ms);
 
 // ---- Transactions (txn/transaction.h, txn/outcome.h) ----
