@@ -1,5 +1,6 @@
 #include "cluster/etcd/disk_name.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 
@@ -65,6 +66,17 @@ absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::
   REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, path, absl::StrCat(name.text(), "\n")));
   REPOTXN_RETURN_IF_ERROR(file_system->SyncDirectory(storage::StorePath()));
   return name;
+}
+
+bool ReplacesLostDisk(storage::FileSystem* file_system, wal::Sequencer* sequencer, const wal::ReplicaKeys& keys,
+                      const wal::NodeName& name) {
+  if (name == name.plain() || ReadDiskName(*file_system, SavedNameFile()) == name) return false;
+  const auto rows = sequencer->Read({keys.record(), "", 0}, kNamingTimeout);
+  if (!rows.ok() || rows->empty()) return true;
+  const absl::StatusOr<wal::ReplicaRecord> record = wal::DecodeRecord(rows->front().value);
+  return !record.ok() || std::ranges::any_of(record->replicas, [&](const wal::NodeName& member) {
+    return member != name && member.plain() == name.plain();
+  });
 }
 
 absl::Status SaveDiskName(storage::FileSystem* file_system, const wal::NodeName& name) {

@@ -27,6 +27,11 @@ namespace repotxn::cluster {
 absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::Sequencer* sequencer,
                                          const wal::ReplicaKeys& keys, const wal::NodeName& node, storage::Random* random);
 
+// Whether the disk `name` takes the place of a member's lost one, and has not been open yet. Call it before the disk announces
+// itself. If the sequencer cannot tell, the answer is yes for a disk with a number.
+bool ReplacesLostDisk(storage::FileSystem* file_system, wal::Sequencer* sequencer, const wal::ReplicaKeys& keys,
+                      const wal::NodeName& name);
+
 // Saves a second copy of the name, meta/NODE, from which NameOfDisk() restores a damaged NODE. Call it when the store is open.
 // Not synced: without the copy the disk only gets a new name.
 absl::Status SaveDiskName(storage::FileSystem* file_system, const wal::NodeName& name);

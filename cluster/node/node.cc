@@ -80,6 +80,7 @@ class Node::Impl {
     members_ = std::make_unique<MemberDirectory>(options_, self_, sequencer_.get(), link_.get());
     members_->Remember(ReadAddressBook(*file_system_));
     replication_ = {options_.store, self_, sequencer_.get(), link_.get(), options_.is_reader};
+    replication_.replaces_disk = ReplacesLostDisk(file_system_.get(), sequencer_.get(), keys_, self_);
     if (options_.is_reader) {
       listing_ = std::make_unique<ReaderListing>(options_, self_, sequencer_.get(), storage::Clock::System());
       REPOTXN_RETURN_IF_ERROR(listing_->Start());

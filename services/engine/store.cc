@@ -408,8 +408,10 @@ absl::Status Store::Close() {
 
 absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
-  if (!start.from && (!start.is_replicated || impl_->shared() == nullptr)) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, impl_->feed().table()->CreateIfPresumedLost(name, impl_->root().clock()->Now()));
+  const bool is_replicated = start.is_replicated && impl_->shared() != nullptr;
+  if (!start.from && !is_replicated) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost,
+                             impl_->feed().table()->CreateIfPresumedLost(name, /*is_replicated=*/false, impl_->root().clock()->Now()));
     if (is_lost) return absl::OkStatus();
   }
   if (impl_->shared() != nullptr) return impl_->shared()->CreateConsumer(name, start);

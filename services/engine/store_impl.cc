@@ -316,6 +316,7 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
       [this](const wal::LogPosition& last) { return shared_->RewindTo(last); });
   // A new owner may have missed a pause.
   maintenance_->housekeeper.set_before_task([this] { shared_->SyncAfterTakeOver(); });
+  if (replication.replaces_disk) REPOTXN_RETURN_IF_ERROR(feed_->table()->PresumeLoss());
   return shared_->Load();
 }
 

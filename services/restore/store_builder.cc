@@ -109,8 +109,8 @@ class StoreBuilder {
     };
     REPOTXN_RETURN_IF_ERROR(VisitBackupRows(directory_, backup_, add));
     batch.Put(kFamilyKey, backup_.family.bytes());
-    // No backup names the consumers that were created after it.
-    batch.Put(kLostConsumersPrefix, "");
+    // No backup names the consumers that were created after it, or those of other nodes.
+    batch.Put(kRestoredConsumersKey, "");
     wal::Positions lost;
     for (const wal::ConsumerPosition& consumer : named.consumers)
       wal::AddLostConsumer(&lost, consumer.name, consumer.acknowledged.lsn);

@@ -293,10 +293,21 @@ void SharedState::Publish(const std::string& key) {
   if (item.origin == SharedTable::Origin::kPublished) Broadcast(key, item.row);
 }
 
+absl::StatusOr<bool> SharedState::CreateIfPresumedLost(absl::string_view name,
+                                                       absl::string_view group) {
+  // Any row, even a tombstone, was written after the restore by a node that has dealt with the gap.
+  if (table_.Get(absl::StrCat(kSharedConsumerPrefix, group)).row != SharedRow()) return false;
+  return feed_->table()->CreateIfPresumedLost(name, /*is_replicated=*/true, root_->clock()->Now());
+}
+
 absl::Status SharedState::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
   if (start.is_replicated) TrySync();
   const auto known = table_.FindByConsumer(name);
+  bool is_lost = false;
+  if (start.is_replicated && !start.from) {
+    REPOTXN_ASSIGN_OR_RETURN(is_lost, CreateIfPresumedLost(name, name));
+  }
   wal::LogPosition position;
   absl::Status created;
   do {
@@ -304,13 +315,14 @@ absl::Status SharedState::CreateConsumer(absl::string_view name, const ConsumerS
     created = table_.Create(name, position, start.large_files, start.is_replicated);
   } while (feed_->WasOvertaken(start, position, created));
   if (const auto found = table_.FindByConsumer(name); found && !known) Publish(found->key);
-  return created;
+  return is_lost && absl::IsAlreadyExists(created) ? absl::OkStatus() : created;
 }
 
 absl::Status SharedState::JoinConsumer(absl::string_view name, absl::string_view group) {
   TrySync();
   const std::string key = absl::StrCat(kSharedConsumerPrefix, group);
   const uint64_t generation = table_.Get(key).row.generation;
+  REPOTXN_RETURN_IF_ERROR(CreateIfPresumedLost(name, group).status());
   REPOTXN_RETURN_IF_ERROR(table_.Join(name, group, state_->publisher()->committed_position()));
   RegainLog();
   if (table_.Get(key).row.generation != generation) Publish(key);

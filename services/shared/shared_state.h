@@ -87,6 +87,9 @@ class SharedState {
   // Sends a row to the other members. Returns whether any of them has, or may have, its entries.
   bool Broadcast(const std::string& key, const SharedRow& row);
   void Publish(const std::string& key);
+  // In a cluster that was rebuilt from a backup, creates `name` as a lost local consumer, which the
+  // caller then replicates as `group`. Returns whether it did.
+  absl::StatusOr<bool> CreateIfPresumedLost(absl::string_view name, absl::string_view group);
   absl::StatusOr<std::string> AnswerMerge(absl::string_view header);
   uint64_t Epoch() const;
 

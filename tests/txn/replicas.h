@@ -15,6 +15,8 @@
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/txn/world.h"
+#include "txn/format/layout.h"
+#include "txn/format/store_file.h"
 #include "txn/state/store_root.h"
 
 namespace repotxn::testing {
@@ -36,6 +38,25 @@ class Replicas {
     for (size_t i = 0; i < nodes_.size(); ++i) REPOTXN_RETURN_IF_ERROR(Open(i));
     REPOTXN_RETURN_IF_ERROR(replica(0).Found(names_));
     return replica(0).TakeOver();
+  }
+  // Founds the cluster from the store on the disk of node 0, which the others copy.
+  absl::Status FoundFromDisk() {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string text, storage::ReadFile(world(0).fs(), txn::layout::StoreFile()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, txn::ParseStoreFile(text));
+    store_id_ = ids.first;
+    for (size_t i = 0; i < nodes_.size(); ++i) REPOTXN_RETURN_IF_ERROR(Open(i));
+    REPOTXN_RETURN_IF_ERROR(replica(0).Found(names_));
+    for (size_t i = 1; i < nodes_.size(); ++i) {
+      Crash(i);
+      REPOTXN_RETURN_IF_ERROR(Copy(i, 0).status());
+      REPOTXN_RETURN_IF_ERROR(Open(i));
+    }
+    return replica(0).TakeOver();
+  }
+  // Call it after LoseDisk() and before the node opens.
+  void MarkAsReplacement(size_t node) {
+    Connect(node);
+    nodes_[node]->replication.replaces_disk = true;
   }
   // Call it after Grow() and before the node opens.
   void MakeReader(size_t node) {
@@ -170,7 +191,7 @@ class Replicas {
   bool takes_compact_format_ = true;
   MemoryEngine engine_;
   MemoryNetwork network_;
-  const StoreId store_id_;
+  StoreId store_id_;
   std::vector<wal::NodeName> names_;
   std::vector<std::unique_ptr<Member>> nodes_;
   uint32_t disks_ = 0;  // that are lost

@@ -21,9 +21,10 @@
 //   i/...                     the inventories (txn/state/inventory_table.h)
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
-//   m/lost-consumers/         consumers whose names are unknown may have been lost (txn/retention/consumer_table.h); the value
-//                             is empty, or the Unix time of the first CreateConsumer() since, in decimal
-//   m/lost-consumers/<name>   empty value: a consumer of this name was removed since
+//   m/lost-consumers/         this node may have lost local consumers whose names are unknown (txn/retention/consumer_table.h);
+//                             the value is empty, or the Unix time of the first new consumer since, in decimal
+//   m/restored-consumers      the same for all nodes and for replicated consumers, after a restore; a copy of the store has it too
+//   m/lost-consumers/<name>   empty value: a consumer of this name was removed on this node since
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
 //   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
@@ -82,6 +83,7 @@ struct OutcomeRow {
 
 inline constexpr absl::string_view kPositionsKey = "m/positions";
 inline constexpr absl::string_view kLostConsumersPrefix = "m/lost-consumers/";
+inline constexpr absl::string_view kRestoredConsumersKey = "m/restored-consumers";
 inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
 inline constexpr absl::string_view kOwedPathPrefix = "m/owed/";
 inline constexpr absl::string_view kHousekeepingPausedKey = "m/housekeeping-paused";

@@ -119,8 +119,8 @@ absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPositio
   return Write(std::move(next), storage::MetadataSync::kSynced, std::move(batch));
 }
 
-absl::StatusOr<bool> ConsumerTable::IsLossPresumed(absl::Time now) {
-  const absl::StatusOr<std::string> mark = metadata_->Get(kLostConsumersPrefix);
+absl::StatusOr<bool> ConsumerTable::IsLossPresumed(absl::string_view key, absl::Time now) {
+  const absl::StatusOr<std::string> mark = metadata_->Get(key);
   if (absl::IsNotFound(mark.status())) return false;
   REPOTXN_RETURN_IF_ERROR(mark.status());
   storage::MetadataBatch batch;
@@ -128,18 +128,28 @@ absl::StatusOr<bool> ConsumerTable::IsLossPresumed(absl::Time now) {
   const bool has_begun = absl::SimpleAtoi(*mark, &since);
   if (has_begun && now < absl::FromUnixSeconds(since) + kLossPresumedFor) return true;
   if (has_begun) {
-    batch.Delete(kLostConsumersPrefix);
+    batch.Delete(key);
   } else {
-    batch.Put(kLostConsumersPrefix, absl::StrCat(absl::ToUnixSeconds(now)));
+    batch.Put(key, absl::StrCat(absl::ToUnixSeconds(now)));
   }
   REPOTXN_RETURN_IF_ERROR(Write(positions_, storage::MetadataSync::kSynced, std::move(batch)));
   return !has_begun;
 }
 
-absl::StatusOr<bool> ConsumerTable::CreateIfPresumedLost(absl::string_view name, absl::Time now) {
+absl::Status ConsumerTable::PresumeLoss() {
+  storage::MetadataBatch batch;
+  batch.Put(kLostConsumersPrefix, "");
+  return WriteDurably(std::move(batch));
+}
+
+absl::StatusOr<bool> ConsumerTable::CreateIfPresumedLost(absl::string_view name, bool is_replicated, absl::Time now) {
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return false;
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_presumed, IsLossPresumed(now));
+  REPOTXN_ASSIGN_OR_RETURN(bool is_presumed, IsLossPresumed(kRestoredConsumersKey, now));
+  if (!is_replicated) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_presumed_here, IsLossPresumed(kLostConsumersPrefix, now));
+    is_presumed |= is_presumed_here;
+  }
   if (!is_presumed || wal::FindConsumer(positions_, name) != nullptr) return false;
   const absl::Status told = metadata_->Get(absl::StrCat(kLostConsumersPrefix, name)).status();
   if (told.ok()) return false;
@@ -159,7 +169,8 @@ absl::Status ConsumerTable::Remove(absl::string_view name) {
   storage::MetadataBatch batch;
   batch.Delete(absl::StrCat(kLargeFilesPrefix, name));
   // Whoever removes a consumer knows that its next one starts anew.
-  if (metadata_->Get(kLostConsumersPrefix).ok()) batch.Put(absl::StrCat(kLostConsumersPrefix, name), "");
+  if (metadata_->Get(kLostConsumersPrefix).ok() || metadata_->Get(kRestoredConsumersKey).ok())
+    batch.Put(absl::StrCat(kLostConsumersPrefix, name), "");
   REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kSynced, std::move(batch)));
   large_files_.erase(std::string(name));
   ResetReader(name);

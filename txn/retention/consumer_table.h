@@ -72,8 +72,11 @@ class ConsumerTable {
       ABSL_LOCKS_EXCLUDED(mutex_);
   // After a copy, restore or rebuild that could not tell which consumers there were, any name may be that of one. This then
   // creates the consumer as a lost one, unless one of that name was removed since, and returns true. Durable when it does.
-  // The presumption ends a week after the first call.
-  absl::StatusOr<bool> CreateIfPresumedLost(absl::string_view name, absl::Time now) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The presumption ends a week after the first call. Only a restore loses a replicated consumer.
+  absl::StatusOr<bool> CreateIfPresumedLost(absl::string_view name, bool is_replicated, absl::Time now)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  // Begins that presumption for local consumers. Durable when it returns OK.
+  absl::Status PresumeLoss() ABSL_LOCKS_EXCLUDED(mutex_);
   // Durable when it returns OK. kNotFound.
   absl::Status Remove(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
   // Not synced. kNotFound; kOutOfRange it has been dropped; kFailedPrecondition `lsn` was not delivered (I2), changes
@@ -119,7 +122,7 @@ class ConsumerTable {
   void Close() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  absl::StatusOr<bool> IsLossPresumed(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::StatusOr<bool> IsLossPresumed(absl::string_view key, absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Stores `next` together with `batch`. Unless that fails, they are the positions from now on.
   absl::Status Write(wal::Positions next, storage::MetadataSync sync, storage::MetadataBatch batch = {})
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -30,6 +30,7 @@ struct Replication {
   bool is_reader = false;  // Unless it is a member after all, the node keeps no payload for others.
   bool is_new_copy =
       false;  // The directory was copied from another node, and has not been open since.
+  bool replaces_disk = false;  // The node had another disk, whose local consumers are gone.
 };
 
 class PackKeeper;

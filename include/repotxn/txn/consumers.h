@@ -25,9 +25,9 @@
 // no commit and no checkpoint.
 //
 // Loss. A restore from a backup, a rebuild of the catalogue and a node's new copy of the store keep no entries for a local consumer.
-// It is then dropped in the same way, and marked as lost. A restore or a rebuild cannot know all names, so for a week
-// from the next CreateConsumer() each name is presumed lost, until DropConsumer() has removed it or it is created with
-// ConsumerStart::from.
+// It is then dropped in the same way, and marked as lost. A restore loses replicated consumers too. After a restore or a rebuild,
+// and on a member's replacement disk, not all names are known. So for a week from the next CreateConsumer() each name is
+// presumed lost, until DropConsumer() has removed it or it is created with ConsumerStart::from.
 //
 // In a cluster. A consumer belongs to its node, unless it is ConsumerStart::is_replicated. Then every node has it and keeps
 // the log for it. An acknowledgement reaches the other nodes within a second or so, and at Close(); a reader on another node

@@ -68,6 +68,23 @@ TEST_F(DiskNameTest, IsTheOperatorsUntilTheStoreIsFounded) {
   EXPECT_EQ(*NameOf(&disk_), node_) << "the same disk, later";
 }
 
+TEST_F(DiskNameTest, TellsAMembersReplacementFromANewNodeAndFromARestart) {
+  const auto replaces = [&](MemoryFileSystem* disk, const std::string& node) {
+    return ReplacesLostDisk(disk, sequencer_.get(), keys_, NameOf(disk, node).value());
+  };
+  EXPECT_FALSE(replaces(&disk_, "c"));
+  Found();
+  MemoryFileSystem added;
+
+  EXPECT_FALSE(replaces(&disk_, "c"));
+  EXPECT_FALSE(replaces(&added, "d"));
+  EXPECT_TRUE(replaces(&next_disk_, "c"));
+
+  ASSERT_OK(storage::MakeDirectories(next_disk_, txn::layout::Metadata()));
+  ASSERT_OK(SaveDiskName(&next_disk_, NameOf(&next_disk_).value()));
+  EXPECT_FALSE(replaces(&next_disk_, "c"));
+}
+
 TEST_F(DiskNameTest, IsAnotherOneForEveryEmptyDiskOfAFoundedStore) {
   Found();
   ASSERT_OK_AND_ASSIGN(const NodeName first, NameOf(&disk_));

@@ -1,6 +1,7 @@
 #include "cluster/write_router.h"
 
 #include <cerrno>
+#include <filesystem>
 #include <functional>
 #include <future>
 #include <memory>
@@ -220,6 +221,26 @@ TEST_F(WriteRouterTest, ShowsTheLagOfANodeAndKeepsTheLogFromOneThatIsFarBehind) 
 
   lag_by(2000);
   EXPECT_OK(a->Transfer(b->members()->self()));
+}
+
+TEST_F(WriteRouterTest, ALocalConsumerLearnsThatItsNodeHasLostItsDisk) {
+  const auto create_and_read = [](Node& node) {
+    EXPECT_OK(node.store()->CreateConsumer("mail", {}));
+    return node.store()->NextEntries("mail", {.wait = absl::ZeroDuration()}).status();
+  };
+  ASSERT_OK_AND_ASSIGN(auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  for (Node* node : {a.get(), b.get()}) ASSERT_EQ(node->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  EXPECT_OK(create_and_read(*b));
+  Configure(c_);
+  ASSERT_OK_AND_ASSIGN(const auto added, Open(c_));
+  EXPECT_OK(create_and_read(*added));
+
+  b.reset();
+  std::filesystem::remove_all(directory_.path() + "/b");
+  ASSERT_OK_AND_ASSIGN(b, Open(b_));
+
+  EXPECT_EQ(create_and_read(*b).code(), absl::StatusCode::kOutOfRange);
 }
 
 TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {

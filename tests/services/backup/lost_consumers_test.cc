@@ -13,8 +13,9 @@ namespace lost_consumers_test {
 using absl::StatusCode;
 
 // What a program does at each start.
-StatusCode CreateAndRead(txn::Store& store, absl::string_view name) {
-  const absl::Status created = store.CreateConsumer(name, {});
+StatusCode CreateAndRead(txn::Store& store, absl::string_view name,
+                         const txn::ConsumerStart& start = {}) {
+  const absl::Status created = store.CreateConsumer(name, start);
   if (!created.ok() && !absl::IsAlreadyExists(created)) return created.code();
   return store.NextEntries(name, {.wait = absl::ZeroDuration()}).status().code();
 }
@@ -93,6 +94,89 @@ TEST(LostConsumerTest, IsToldAfterItsNodeHasCopiedTheStore) {
     EXPECT_EQ(CreateAndRead(nodes.world(2).store(), "new"),
               has_metadata ? StatusCode::kOk : StatusCode::kOutOfRange);
   }
+}
+
+TEST(LostConsumerTest, IsToldOnAReplacementDiskUnlessItIsReplicated) {
+  Replicas nodes(3);
+  ASSERT_OK(nodes.Found());
+  ASSERT_OK(nodes.world(2).store().CreateConsumer("mail", {}));
+  nodes.LoseDisk(2);
+  nodes.world(0).Create("r");
+  nodes.MarkAsReplacement(2);
+  ASSERT_OK(nodes.Copy(2, 0));
+  ASSERT_OK(nodes.Open(2));
+
+  ExpectToldOnce(nodes.world(2).store());
+  EXPECT_EQ(CreateAndRead(nodes.world(2).store(), "index", {.is_replicated = true}),
+            StatusCode::kOk);
+
+  const size_t added = nodes.Grow();
+  ASSERT_OK(nodes.Copy(added, 2));
+  ASSERT_OK(nodes.Open(added));
+  EXPECT_EQ(CreateAndRead(nodes.world(added).store(), "mail"), StatusCode::kOk);
+}
+
+// The backup names the replicated consumer "index".
+class RebuiltClusterTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    Replicas old(3);
+    MemoryFileSystem directory;
+    ASSERT_OK(old.Found());
+    ASSERT_OK(old.world(0).store().CreateConsumer("index", {.is_replicated = true}));
+    old.world(0).Create("r");
+    ASSERT_OK(old.world(0).store().backups()->Create(&directory, {}));
+    ASSERT_OK(txn::RestoreBackup(&directory, &nodes_.world(0).fs(), {}));
+    ASSERT_OK(nodes_.FoundFromDisk());
+  }
+  txn::Store& store(size_t node) { return nodes_.world(node).store(); }
+  StatusCode Read(size_t node, absl::string_view name) {
+    return store(node).NextEntries(name, {.wait = absl::ZeroDuration()}).status().code();
+  }
+  StatusCode ReadReplicated(size_t node, absl::string_view name) {
+    return CreateAndRead(store(node), name, {.is_replicated = true});
+  }
+
+  Replicas nodes_{3, 7};
+};
+
+TEST_F(RebuiltClusterTest, TellsTheLocalConsumersOfEveryNode) {
+  ExpectToldOnce(store(1));
+  ExpectToldOnce(store(2));
+}
+
+TEST_F(RebuiltClusterTest, TellsAReplicatedConsumerOnceWhicheverNodeComesFirst) {
+  for (const auto& [name, first] : {std::pair("index", 1U), {"late", 0U}, {"later", 2U}}) {
+    SCOPED_TRACE(name);
+    ASSERT_OK(store(first).CreateConsumer(name, {.is_replicated = true}));
+    EXPECT_EQ(Read(first, name), StatusCode::kOutOfRange);
+    for (size_t node = 0; node < 3; ++node)
+      EXPECT_EQ(ReadReplicated(node, name), StatusCode::kOutOfRange);
+
+    ASSERT_OK(store(first).DropConsumer(name));
+    for (const size_t node : {2U, 1U, 0U}) EXPECT_EQ(ReadReplicated(node, name), StatusCode::kOk);
+  }
+}
+
+TEST_F(RebuiltClusterTest, TellsAJoinedConsumerOnce) {
+  ASSERT_OK(store(1).JoinConsumer("hook", "group"));
+  EXPECT_EQ(Read(1, "hook"), StatusCode::kOutOfRange);
+  ASSERT_OK(store(1).DropConsumer("hook"));
+
+  for (const size_t node : {2U, 1U, 0U}) {
+    ASSERT_OK(store(node).JoinConsumer("hook", "group"));
+    EXPECT_EQ(Read(node, "hook"), StatusCode::kOk);
+  }
+}
+
+TEST_F(RebuiltClusterTest, PresumesNoLossWithAStartOrAfterAWeek) {
+  const txn::ConsumerStart start{.from = store(1).committed_lsn().Next(), .is_replicated = true};
+  EXPECT_EQ(CreateAndRead(store(1), "chosen", start), StatusCode::kOk);
+  EXPECT_EQ(ReadReplicated(2, "chosen"), StatusCode::kOk);
+
+  EXPECT_EQ(ReadReplicated(1, "first"), StatusCode::kOutOfRange);
+  nodes_.world(1).clock().Advance(absl::Hours(7 * 24));
+  EXPECT_EQ(ReadReplicated(1, "new"), StatusCode::kOk);
 }
 
 }  // namespace lost_consumers_test
