@@ -330,7 +330,14 @@ absl::Status SharedState::JoinConsumer(absl::string_view name, absl::string_view
 }
 
 absl::Status SharedState::DropConsumer(absl::string_view name) {
+  const auto is_dropped = [&] {
+    const std::optional<wal::ConsumerPosition> consumer = feed_->table()->Find(name);
+    return consumer && consumer->dropped;
+  };
+  const bool was_dropped = is_dropped();
   TrySync();
+  // Another node has removed it, and entries may be waiting for its successor.
+  if (was_dropped && !is_dropped()) return absl::OkStatus();
   const auto found = table_.FindByConsumer(name);
   const absl::Status removed = table_.Remove(name, state_->publisher()->committed_position());
   state_->publisher()->WakeWaiters();

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -19,6 +20,12 @@ constexpr absl::Duration kGroupWaitMax = absl::Seconds(1);
 bool IsLost(const txn::Store& store, const std::string& name) {
   return std::ranges::any_of(store.ListConsumers(),
                              [&](const txn::ConsumerInfo& consumer) { return consumer.name == name && consumer.is_lost; });
+}
+
+bool HasLagged(const txn::Store& store, const std::string& name) {
+  return std::ranges::any_of(store.ListConsumers(), [&](const txn::ConsumerInfo& consumer) {
+    return consumer.name == name && consumer.is_dropped && !consumer.is_lost;
+  });
 }
 
 bool IsAcknowledged(const txn::Store& store, const std::string& name, wal::Lsn lsn) {
@@ -39,19 +46,24 @@ absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* 
                                                                     std::unique_ptr<EventSink> sink,
                                                                     const EventDeliveryOptions& options) {
   std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, name, std::move(sink), options));
-  REPOTXN_RETURN_IF_ERROR(delivery->Join());
-  if (IsLost(*store, name)) {
-    // Waiting for an administrator would lose the new events too.
-    storage::LogWarning(absl::StrCat("the store was restored or rebuilt, so events that were waiting for ", name,
-                                     " are lost; delivery goes on with new ones"));
-    REPOTXN_RETURN_IF_ERROR(store->DropConsumer(name));
-    REPOTXN_RETURN_IF_ERROR(delivery->Join());
-  }
+  REPOTXN_RETURN_IF_ERROR(delivery->Register());
   REPOTXN_RETURN_IF_ERROR(delivery->worker_.Start([raw = delivery.get()] { raw->Run(); }));
   if (!options.group.empty()) {
     REPOTXN_RETURN_IF_ERROR(delivery->renewer_.Start([raw = delivery.get()] { raw->RenewDuringDeliveries(); }));
   }
   return delivery;
+}
+
+absl::Status EventDelivery::Register() {
+  const auto join = [this] { return store_->JoinConsumer(name_, options_.group.empty() ? name_ : options_.group); };
+  REPOTXN_RETURN_IF_ERROR(join());
+  if (!IsLost(*store_, name_)) return absl::OkStatus();
+  // Waiting for an administrator would lose the new events too. Another node of the group may drop it first.
+  REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(store_->DropConsumer(name_)));
+  REPOTXN_RETURN_IF_ERROR(join());
+  storage::LogWarning(absl::StrCat("the store was restored or rebuilt, so ", name_, " may have missed events up to LSN ",
+                                   store_->committed_lsn().value(), "; delivery goes on with later ones"));
+  return absl::OkStatus();
 }
 
 void EventDelivery::RenewDuringDeliveries() {
@@ -76,7 +88,7 @@ void EventDelivery::Stop() {
 
 void EventDelivery::RestartIfRemoved() {
   if (IsAcknowledged(*store_, name_, wal::Lsn::Zero())) return;
-  if (const absl::Status joined = Join(); !joined.ok()) {
+  if (const absl::Status joined = Register(); !joined.ok()) {
     // The thread keeps trying.
     storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
   }
@@ -105,16 +117,18 @@ void EventDelivery::Run() {
 }
 
 void EventDelivery::AwaitRetry(const absl::Status& status) {
-  if (!absl::IsFailedPrecondition(status)) {
+  // A node that started before the restored one learns of the loss only now. Another node may have dealt with it since.
+  const bool is_lost = absl::IsOutOfRange(status) && !HasLagged(*store_, name_);
+  if (!absl::IsFailedPrecondition(status) && !is_lost) {
     if (std::exchange(reported_, status).code() != status.code()) {
       const std::string text = absl::StrCat("event delivery to ", name_, " is suspended: ", status.message());
       absl::IsUnavailable(status) || absl::IsNotFound(status) ? storage::LogWarning(text) : storage::LogError(text);
     }
     store_->ReleaseConsumer(name_);
   }
-  if (!Pause(kClaimPeriod) || !absl::IsNotFound(status)) return;
+  if (!Pause(kClaimPeriod) || !(is_lost || absl::IsNotFound(status))) return;
   // After a failure the next batch fails too, and comes here again.
-  const absl::Status joined = Join();
+  const absl::Status joined = Register();
   if (std::exchange(has_joined_, joined.ok()) && !joined.ok()) {
     storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
   }

@@ -64,7 +64,8 @@ class EventDelivery {
   // kCancelled if it was stopped, or the batch has to be read again.
   absl::Status DeliverUntilDone(const txn::ConsumedEntry& entry);
   absl::Status Claim() { return store_->ClaimConsumer(name_, options_.lease); }
-  absl::Status Join() { return store_->JoinConsumer(name_, options_.group.empty() ? name_ : options_.group); }
+  // Joins the consumer's group. A lost consumer begins anew.
+  absl::Status Register();
   // Waits after `status` has ended a batch.
   void AwaitRetry(const absl::Status& status);
   // Ends early after a restart. False: stopped.

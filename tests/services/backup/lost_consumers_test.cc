@@ -1,5 +1,8 @@
 // What a consumer learns after a restore, a rebuild of the catalogue and a node's copy of the
 // store.
+#include <algorithm>
+#include <utility>
+
 #include "gmock/gmock.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
@@ -167,6 +170,33 @@ TEST_F(RebuiltClusterTest, TellsAJoinedConsumerOnce) {
     ASSERT_OK(store(node).JoinConsumer("hook", "group"));
     EXPECT_EQ(Read(node, "hook"), StatusCode::kOk);
   }
+}
+
+TEST_F(RebuiltClusterTest, KeepsTheSuccessorOfAConsumerThatTwoNodesDrop) {
+  for (const size_t node : {1U, 2U}) ASSERT_OK(store(node).JoinConsumer("hook", "group"));
+  nodes_.network().SetDown(Node(2), true);
+  ASSERT_OK(store(1).DropConsumer("hook"));
+  ASSERT_OK(store(1).JoinConsumer("hook", "group"));
+  nodes_.world(0).Create("waiting");
+  nodes_.network().SetDown(Node(2), false);
+  ASSERT_OK(nodes_.FollowAll());
+  ASSERT_TRUE(std::ranges::any_of(store(2).ListConsumers(), &txn::ConsumerInfo::is_lost));
+
+  ASSERT_OK(store(2).DropConsumer("hook"));
+
+  ASSERT_OK(store(2).JoinConsumer("hook", "group"));
+  ASSERT_OK_AND_ASSIGN(const auto entries,
+                       store(2).NextEntries("hook", {.wait = absl::ZeroDuration()}));
+  EXPECT_EQ(entries.size(), 1U);
+}
+
+TEST_F(RebuiltClusterTest, TheRestoredNodeKeepsTheLogForAGroupThatItsBackupNamed) {
+  ASSERT_OK(store(1).JoinConsumer("file", "index"));
+  ASSERT_OK(store(1).DropConsumer("file"));
+  ASSERT_OK(store(1).JoinConsumer("file", "index"));
+
+  ASSERT_EQ(store(0).ListConsumers().size(), 1U);
+  EXPECT_FALSE(store(0).ListConsumers()[0].is_dropped);
 }
 
 TEST_F(RebuiltClusterTest, PresumesNoLossWithAStartOrAfterAWeek) {
