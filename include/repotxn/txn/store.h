@@ -418,6 +418,8 @@ class Store {
   // kOutOfRange if the consumer has missed entries; kUnavailable if the store is closing.
   absl::Status AcknowledgeEntries(absl::string_view name, wal::Lsn lsn);
   // Removes a consumer durably, also one that has missed entries. kNotFound: there is none of this name.
+  // If a replicated consumer has missed entries and another node turns out to have removed it, the call succeeds and
+  // keeps any consumer that was created in its place.
   absl::Status DropConsumer(absl::string_view name);
   // Ends the wait of NextEntries() that is under way for this consumer, or else the next call, once. kNotFound.
   absl::Status InterruptConsumer(absl::string_view name);
