@@ -21,6 +21,7 @@
 #include "services/backup_directory/directory_session.h"
 #include "services/backup_directory/entry_stream.h"
 #include "services/scan/copy_walk.h"
+#include "services/shared/local_consumers.h"
 #include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
@@ -139,10 +140,11 @@ class BackupPass {
       return Count(std::ssize(key) + std::ssize(value));
     };
     REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "", add));
-    wal::Positions named = source_->positions()->positions();
-    std::erase_if(named.consumers, IsLogHold);
-    // Only the consumers are of use, and equal rows let an idle store's backups share their data.
-    named.applied = {};
+    // The applied position is left out, so that an idle store's backups share their data. So are
+    // replicated consumers: on the restored node, a lost one would hide its successor.
+    wal::Positions named;
+    REPOTXN_ASSIGN_OR_RETURN(named.consumers, LocalConsumers(source_->state()->metadata(),
+                                                             source_->positions()->positions()));
     REPOTXN_RETURN_IF_ERROR(add(kBackupConsumersKey, wal::EncodePositions(named)));
     for (const absl::string_view name : kRetentionFileNames) {
       const auto text = storage::ReadFile(*store_, layout::Metadata() / name);

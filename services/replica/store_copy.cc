@@ -16,6 +16,7 @@
 #include "services/replica/copy_repositories.h"
 #include "services/scan/disputes.h"
 #include "services/shared/consumer_backlog.h"
+#include "services/shared/local_consumers.h"
 #include "services/replica/promised_epoch.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/guarded_call.h"
@@ -27,7 +28,6 @@
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 #include "txn/retention/consumer_table.h"
-#include "txn/retention/log_holds.h"
 #include "txn/state/stored_level.h"
 #include "wal/log/payload_journal.h"
 #include "wal/replicated/replica_rows.h"
@@ -86,13 +86,9 @@ absl::Status AddDisputesOf(CopySession* node, std::set<RepositoryId>* disputes) 
 absl::Status AddLocalConsumersAsLost(storage::FileSystem& fs, wal::Positions* positions, storage::MetadataBatch* batch) {
   REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::OpenWith(&fs, layout::Metadata(), {.start_read_only = true}));
   REPOTXN_ASSIGN_OR_RETURN(const wal::Positions old, ConsumerTable::Load(metadata.get()));
-  ConsumerTable consumers(metadata.get(), old);
-  SharedTable replicated(metadata.get(), &consumers, storage::Clock::System(), {}, [](bool) {});
-  REPOTXN_RETURN_IF_ERROR(replicated.Load());
-  for (const wal::ConsumerPosition& consumer : old.consumers) {
-    if (IsLogHold(consumer) || replicated.FindByConsumer(consumer.name)) continue;
+  REPOTXN_ASSIGN_OR_RETURN(const auto local, LocalConsumers(metadata.get(), old));
+  for (const wal::ConsumerPosition& consumer : local)
     wal::AddLostConsumer(positions, consumer.name, consumer.acknowledged.lsn);
-  }
   return metadata->Scan(kLostConsumersPrefix, storage::PrefixEnd(kLostConsumersPrefix),
                         [batch](absl::string_view key, absl::string_view value) {
                           batch->Put(key, value);

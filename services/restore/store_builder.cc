@@ -109,7 +109,7 @@ class StoreBuilder {
     };
     REPOTXN_RETURN_IF_ERROR(VisitBackupRows(directory_, backup_, add));
     batch.Put(kFamilyKey, backup_.family.bytes());
-    // No backup names the consumers that were created after it, or those of other nodes.
+    // No backup names later consumers, replicated ones, or those of other nodes.
     batch.Put(kRestoredConsumersKey, "");
     wal::Positions lost;
     for (const wal::ConsumerPosition& consumer : named.consumers)

@@ -169,11 +169,7 @@ absl::Status SharedTable::Apply(const std::string& key, Item next) {
     item.row = next.row;
     return is_new_generation ? Save(key, item) : absl::OkStatus();
   }
-  // A restore leaves a lost consumer for each name that its backup had, also for other nodes'
-  // groups.
-  const std::optional<wal::ConsumerPosition> namesake = consumers_->Find(name);
-  if (next.consumer.empty() &&
-      (!namesake || (wal::IsLost(*namesake) && Locate(name) == items_.end()))) {
+  if (next.consumer.empty() && !consumers_->Find(name)) {
     next.consumer = std::string(name);
     return Place(key, std::move(next));
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
@@ -119,18 +120,63 @@ TEST(LostConsumerTest, IsToldOnAReplacementDiskUnlessItIsReplicated) {
   EXPECT_EQ(CreateAndRead(nodes.world(added).store(), "mail"), StatusCode::kOk);
 }
 
-// The backup names the replicated consumer "index".
+// Founds `rebuilt` from a backup that the given node of `old` takes.
+void Rebuild(Replicas& old, size_t node, Replicas& rebuilt) {
+  MemoryFileSystem directory;
+  old.world(0).Create("r");
+  ASSERT_OK(old.FollowAll());
+  ASSERT_OK(old.world(node).store().backups()->Create(&directory, {}));
+  ASSERT_OK(txn::RestoreBackup(&directory, &rebuilt.world(0).fs(), {}));
+  ASSERT_OK(rebuilt.FoundFromDisk());
+}
+
+TEST(LostConsumerTest, IsToldAlthoughAnotherNodeReplicatesOneOfItsName) {
+  Replicas old(3), rebuilt(3, 7);
+  ASSERT_OK(old.Found());
+  ASSERT_OK(old.world(0).store().CreateConsumer("mail", {}));
+  ASSERT_NO_FATAL_FAILURE(Rebuild(old, 0, rebuilt));
+
+  txn::Store& other = rebuilt.world(1).store();
+  ASSERT_OK(
+      other.CreateConsumer("mail", {.from = other.committed_lsn().Next(), .is_replicated = true}));
+
+  EXPECT_EQ(CreateAndRead(rebuilt.world(0).store(), "mail"), StatusCode::kOutOfRange);
+}
+
+TEST(LostConsumerTest, NoneRemainsOnceEveryNodeHasJoinedItsGroupAgain) {
+  const auto join = [](Replicas& nodes, size_t node) {
+    return nodes.world(node).store().JoinConsumer("file", absl::StrCat("file-", node));
+  };
+  for (size_t backed_up = 0; backed_up < 3; ++backed_up) {
+    SCOPED_TRACE(backed_up);
+    Replicas old(3), rebuilt(3, 7);
+    ASSERT_OK(old.Found());
+    for (size_t node = 0; node < 3; ++node) ASSERT_OK(join(old, node));
+    ASSERT_NO_FATAL_FAILURE(Rebuild(old, backed_up, rebuilt));
+
+    // The last node stands for one that has no successor in the new cluster.
+    for (size_t node = 0; node < 2; ++node) {
+      txn::Store& store = rebuilt.world(node).store();
+      ASSERT_OK(join(rebuilt, node));
+      EXPECT_EQ(store.NextEntries("file", {.wait = absl::ZeroDuration()}).status().code(),
+                StatusCode::kOutOfRange);
+      ASSERT_OK(store.DropConsumer("file"));
+      ASSERT_OK(join(rebuilt, node));
+    }
+
+    for (const txn::ConsumerInfo& consumer : rebuilt.world(0).store().ListConsumers())
+      EXPECT_FALSE(consumer.is_dropped) << consumer.name;
+  }
+}
+
+// The old cluster had the replicated consumer "index".
 class RebuiltClusterTest : public ::testing::Test {
  protected:
   void SetUp() override {
     Replicas old(3);
-    MemoryFileSystem directory;
     ASSERT_OK(old.Found());
     ASSERT_OK(old.world(0).store().CreateConsumer("index", {.is_replicated = true}));
-    old.world(0).Create("r");
-    ASSERT_OK(old.world(0).store().backups()->Create(&directory, {}));
-    ASSERT_OK(txn::RestoreBackup(&directory, &nodes_.world(0).fs(), {}));
-    ASSERT_OK(nodes_.FoundFromDisk());
+    Rebuild(old, 0, nodes_);
   }
   txn::Store& store(size_t node) { return nodes_.world(node).store(); }
   StatusCode Read(size_t node, absl::string_view name) {
@@ -190,7 +236,7 @@ TEST_F(RebuiltClusterTest, KeepsTheSuccessorOfAConsumerThatTwoNodesDrop) {
   EXPECT_EQ(entries.size(), 1U);
 }
 
-TEST_F(RebuiltClusterTest, TheRestoredNodeKeepsTheLogForAGroupThatItsBackupNamed) {
+TEST_F(RebuiltClusterTest, TheRestoredNodeKeepsTheLogForAGroupOfTheOldCluster) {
   ASSERT_OK(store(1).JoinConsumer("file", "index"));
   ASSERT_OK(store(1).DropConsumer("file"));
   ASSERT_OK(store(1).JoinConsumer("file", "index"));
