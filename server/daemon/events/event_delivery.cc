@@ -61,8 +61,8 @@ absl::Status EventDelivery::Register() {
   // Waiting for an administrator would lose the new events too. Another node of the group may drop it first.
   REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(store_->DropConsumer(name_)));
   REPOTXN_RETURN_IF_ERROR(join());
-  storage::LogWarning(absl::StrCat("the store was restored or rebuilt, so ", name_, " may have missed events up to LSN ",
-                                   store_->committed_lsn().value(), "; delivery goes on with later ones"));
+  storage::LogWarning(absl::StrCat("the store was restored or rebuilt, so ", name_,
+                                   " may have missed events; delivery goes on with new ones"));
   return absl::OkStatus();
 }
 
